@@ -1,20 +1,18 @@
-// LabCommand.swift: the command of the lab, for every program that has it.
-// Belongs here: exit statuses, and who runs which world. Elsewhere: Options.swift (the flags), LabRun.swift (the order
-// of trials). Never here: trials. `martlet-lab` runs world `core` itself and asks the simulator's program for `server`,
-// which has the same command: so the lab needs the consensus core alone.
+// LabCommand.swift: the lab's command, shared by `martlet-lab` and the simulator.
+// Belongs here: exit statuses. Never here: flags (Options.swift), trials (LabRun.swift). `martlet-lab` runs world
+// `core` itself and delegates world `server` to the simulator, so that the lab depends only on the Raft module.
 
 /// Runs one trial of a world.
 package typealias TrialRunner = (
     _ settings: Settings, _ seed: UInt64, _ timeline: Timeline?
 ) throws(LabError) -> (trial: Trial, timeline: Timeline?)
 
-/// The command.
 package enum LabCommand {
-    /// Runs it; the status is 0 if all is as expected, 1 if not, 2 if the command line or an experiment can't be used.
+    /// Runs the command; returns 0 if all expectations are met, 1 if not, 2 for an invalid command line or experiment.
     ///
     /// - Parameters:
-    ///   - server: runs trials of world `server` in a program that has one.
-    ///   - detectors: the program's own failure detectors.
+    ///   - server: runs trials of world `server`; nil if this program does not include the simulator.
+    ///   - detectors: custom failure detectors, by name.
     package static func run(
         _ arguments: [String], server: TrialRunner? = nil,
         detectors: [String: DetectorFactory] = [:]

@@ -1,8 +1,8 @@
-// LabRun+Subprocesses.swift: series that other programs run: the simulator, and real members.
-// Belongs here: calling them and taking in what they say. Never here: what a trial is.
+// LabRun+Subprocesses.swift: runs a series in a subprocess, either the simulator or a cluster of real members.
+// Belongs here: starting the subprocess and reading its results. Never here: the trials themselves.
 
 extension LabRun {
-    /// Has the simulator's program run a series: it has the whole server.
+    /// Runs a series in `martlet-sim`, which includes the whole server.
     mutating func runInSimulator(_ seriesIndex: Int, _ progress: String) throws(LabError) {
         if let detector = experiment.series[seriesIndex].settings.detector, detector.isCustom {
             throw LabError(
@@ -28,7 +28,7 @@ extension LabRun {
         try merge(part)
     }
 
-    /// Runs a series with real members.
+    /// Runs a series against real server processes.
     mutating func runProcesses(_ seriesIndex: Int, _ progress: String) throws(LabError) {
         let settings = experiment.series[seriesIndex].settings
         let seconds = seeds.count * (settings.length.microseconds / 1_000_000 + 3)
@@ -46,7 +46,7 @@ extension LabRun {
         for trial in log.trials(&timelines[seriesIndex]) { table.add(trial, series: seriesIndex) }
     }
 
-    /// Ways shorter than this are those between processes of one machine.
+    /// Lower latencies are not injected, because they are comparable to loopback latency.
     private static let injectedLatencyMin = Span.milliseconds(1)
 
     private static func arguments(
@@ -72,7 +72,7 @@ extension LabRun {
             "--flag=--heartbeat-interval=\(heartbeat.microseconds / 1000)",
             "--flag=--pre-vote=\(settings.preVote)",
         ]
-        // Given explicitly, the timeout rules as in etcd.
+        // An explicit --election-timeout disables fast failover, so elections behave as in etcd.
         if settings.detection == nil {
             result.append("--flag=--election-timeout=\(settings.timeout.microseconds / 1000)")
         }

@@ -1,8 +1,8 @@
-// LabRun.swift: runs the trials of an experiment and writes what came out.
-// Belongs here: the order of trials, the files. Elsewhere: LabRun+Subprocesses.swift (worlds that other programs have).
-// Never here: trials themselves.
+// LabRun.swift: runs the trials of an experiment and writes the results.
+// Belongs here: the order of trials, result files. Never here: the trials themselves (Core/,
+// LabRun+Subprocesses.swift).
 
-/// One call of the lab.
+/// One invocation of the lab.
 struct LabRun {
     let options: Options
     let file: String
@@ -24,7 +24,7 @@ struct LabRun {
         source = try System.read(file)
         experiment = try ExperimentParser.parse(source, file: file)
         try experiment.resolve(detectors: detectors) { (name) throws(LabError) in
-            // A relative path begins at the experiment's directory.
+            // A relative trace path is resolved against the experiment's directory.
             let folder = file[
                 ..<(file.lastIndex(of: "/").map(file.index(after:)) ?? file.startIndex)]
             let path = name.hasPrefix("/") ? name : folder + name
@@ -62,7 +62,7 @@ struct LabRun {
 
     var folder: String { options.output ?? experiment.name + ".lab" }
 
-    /// Runs or reads the trials; true if all is as expected.
+    /// Runs the trials or merges earlier ones, and writes the results; returns whether all expectations are met.
     mutating func run() throws(LabError) -> Bool {
         try System.makeFolder(folder)
         if options.mergeFolders.isEmpty {
@@ -94,7 +94,7 @@ struct LabRun {
         return summary.missed == 0
     }
 
-    /// Adds what another run has written.
+    /// Adds the results that another run wrote to `folder`.
     mutating func merge(_ folder: String) throws(LabError) {
         try checkSettings(in: folder)
         let path = folder + "/trials.csv"
@@ -106,7 +106,7 @@ struct LabRun {
             try System.read(timelinePath), experiment, into: &timelines, file: timelinePath)
     }
 
-    /// Refuses trials of a series that had the same name and other settings; older results do not say.
+    /// Throws if a saved series has the same labels but different settings; skips results that lack a saved experiment.
     private func checkSettings(in folder: String) throws(LabError) {
         let path = "\(folder)/\(Self.sourceName)"
         guard let text = System.contents(path), text != source else { return }

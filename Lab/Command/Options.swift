@@ -1,25 +1,25 @@
 // Options.swift: the flags of `martlet-lab`.
-// Belongs here: reading them. Never here: acting on them (LabRun.swift).
+// Belongs here: parsing the flags. Never here: acting on them (LabRun.swift).
 
-/// What was asked for.
+/// The parsed command line.
 struct Options {
-    /// The experiment's file; nil if help is wanted.
+    /// The path of the experiment file; nil if --help was given.
     var file: String?
-    /// Trials in each series; as the file has it if nil.
+    /// Trials per series; nil to use the experiment's count.
     var trials: Int?
-    /// The seeds of the trials; from 1 on if nil.
+    /// The seeds of the trials; nil to count from 1.
     var seeds: ClosedRange<UInt64>?
-    /// Folders with results to put together in place of running trials.
+    /// Result directories to merge instead of running trials.
     var mergeFolders: [String] = []
-    /// The one trial to look at.
+    /// The trial that --show traces step by step.
     var tracedTrial: (labels: [Label], seed: UInt64)?
-    /// Series that are run; all if empty.
+    /// Labels that select the series to run; empty selects all.
     var only: [Label] = []
-    /// What runs the trials in place of what the file says.
+    /// Overrides the world of every series.
     var world: WorldKind?
-    /// Another call of the lab wants the trials alone: no figures, and nothing is expected.
+    /// Set when a parent lab process needs only the trials; skips the summary, plots and expectations.
     var isSubprocess = false
-    /// Where the results go; a folder named after the experiment if nil.
+    /// The output directory; nil for a directory named after the experiment.
     var output: String?
 
     static let help = """

@@ -1,11 +1,10 @@
-// System.swift: files, the screen and the wall clock of the machine that the lab and the simulator run on.
-// Belongs here: all that `martlet-lab` asks of it. Never here: anything a trial under virtual time could see.
+// System.swift: the host's files, terminal, processes and clock, for the lab and the simulator.
+// Belongs here: the system calls of `martlet-lab`. Never here: anything that a trial under virtual time could observe.
 
 import Glibc
 
-/// The machine that the lab runs on, and the simulator.
+/// Access to the host operating system.
 package enum System {
-    /// Seconds of a clock that nobody sets.
     package static var monotonicSeconds: Double {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
@@ -16,7 +15,7 @@ package enum System {
 
     package static func printError(_ text: String) { write(text + "\n", to: STDERR_FILENO) }
 
-    /// Writes over the last line of progress, if somebody looks at it.
+    /// Overwrites the progress line, if standard error is a terminal.
     package static func progress(_ text: String) {
         guard isatty(STDERR_FILENO) == 1 else { return }
         write("\r\u{1B}[K" + text, to: STDERR_FILENO)
@@ -34,7 +33,6 @@ package enum System {
         }
     }
 
-    /// The text of a file.
     static func read(_ path: String) throws(LabError) -> String {
         guard let text = contents(path) else {
             throw LabError("\(path): \(String(cString: strerror(errno)))")
@@ -42,7 +40,7 @@ package enum System {
         return text
     }
 
-    /// The text of a file; nil if it can't be read.
+    /// Returns the text of a file, or nil with `errno` set.
     package static func contents(_ path: String) -> String? {
         guard let file = fopen(path, "r") else { return nil }
         defer { fclose(file) }
@@ -75,13 +73,13 @@ package enum System {
         return String(decoding: units, as: UTF16.self)
     }
 
-    /// The names in a directory, in no order; none if it cannot be read.
+    /// Returns the entries of a directory, unordered; empty if the directory cannot be read.
     package static func names(in path: String) -> [String] {
         guard let directory = opendir(path) else { return [] }
         defer { closedir(directory) }
         var names: [String] = []
         while let entry = readdir(directory) {
-            // The entry is shorter than its type, so the name must not be copied as a whole.
+            // The entry may be shorter than `dirent`, so copying all of `d_name` would read out of bounds.
             let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
             let name = (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self)
             names.append(String(cString: name))
@@ -89,7 +87,6 @@ package enum System {
         return names
     }
 
-    /// Writes a file.
     package static func write(_ text: String, toFile path: String) throws(LabError) {
         guard let file = fopen(path, "w") else {
             throw LabError("\(path): \(String(cString: strerror(errno)))")
@@ -101,15 +98,15 @@ package enum System {
         }
     }
 
-    /// Makes a folder unless it is there.
+    /// Creates a directory unless it exists.
     static func makeFolder(_ path: String) throws(LabError) {
         guard mkdir(path, 0o755) != 0, errno != EEXIST else { return }
         throw LabError("\(path): \(String(cString: strerror(errno)))")
     }
 
-    /// Runs a program; its status, or nil if it can't be run.
+    /// Runs a program and returns its exit status, or nil if it cannot be started.
     ///
-    /// - Parameter output: the file that its output goes to; where this one's goes if nil.
+    /// - Parameter output: the file for the program's standard output; nil to inherit this process's.
     static func run(_ program: String, _ arguments: [String], output: String? = nil) -> Int32? {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -125,16 +122,13 @@ package enum System {
         guard posix_spawn(&child, program, &actions, nil, words, environ) == 0 else { return nil }
         var status: Int32 = 0
         guard waitpid(child, &status, 0) == child else { return nil }
-        // As shells tell of a signal.
+        // Report death by a signal as 128 plus its number, as shells do.
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + (status & 0x7F)
     }
 
-    /// What the environment says; nil if it says nothing.
     static func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 
-    /// The commit of the sources that this program was built among, or else of those around a file.
-    ///
-    /// It is `-` if none is known.
+    /// Returns the Git commit of the checkout that contains this executable, or else `path`; `-` if unknown.
     static func commit(near path: String) -> String {
         ["/proc/self/exe", path].lazy.compactMap(commit(around:)).first ?? "-"
     }
@@ -146,7 +140,7 @@ package enum System {
         while true {
             let git = "/" + parts.joined(separator: "/") + "/.git"
             if let head = contents(git + "/HEAD") { return commit(head, in: git) }
-            // A file that leads elsewhere, as in a worktree.
+            // `.git` is a file that points elsewhere, as in a worktree.
             if access(git, F_OK) == 0 { return nil }
             guard parts.popLast() != nil else { return nil }
         }

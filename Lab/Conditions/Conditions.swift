@@ -1,5 +1,5 @@
-// Conditions.swift: how the network and the processes misbehave throughout a trial, and the words that set it.
-// Belongs here: the settings. Never here: drawing from them (NetworkModel.swift), the one fault (Fault.swift).
+// Conditions.swift: network and process disturbances that last throughout a trial, and their syntax.
+// Belongs here: the settings. Never here: applying them to messages (NetworkModel.swift), the main fault (Fault.swift).
 
 package import Raft
 
@@ -11,12 +11,12 @@ package struct Conditions: Sendable, Equatable {
         let sigma: Double
         let every: Span
 
-        /// Draws the time until the next one, in microseconds.
+        /// Draws the time until the next stall, in microseconds.
         package func interval(_ random: inout SeededGenerator) -> Int {
             Conditions.microseconds(Double(every.microseconds) * random.exponential())
         }
 
-        /// Draws the length of one, in microseconds.
+        /// Draws the duration of a stall, in microseconds.
         package func length(_ random: inout SeededGenerator) -> Int {
             Conditions.microseconds(Double(median.microseconds) * random.logNormal(sigma: sigma))
         }
@@ -28,13 +28,13 @@ package struct Conditions: Sendable, Equatable {
         let alpha: Double
     }
 
-    /// Lost messages: independent ones, or all during outages of a mean length.
+    /// Message loss, either independent per message or in outages whose mean duration is `burst`.
     struct Loss: Equatable {
         let rate: Double
         let burst: Span?
     }
 
-    /// A delay that rises from zero and falls again, in each period.
+    /// An added delay that rises linearly from zero to `height` and back in each period.
     struct Ramp: Equatable {
         let height: Span
         let period: Span
@@ -45,22 +45,21 @@ package struct Conditions: Sendable, Equatable {
     var ramp: Ramp?
     /// The first retransmission timeout; nil if lost messages stay lost.
     var retransmit: Span?
-    /// The file of a recorded trace, as the experiment names it, and its content once it is read.
+    /// The path of a recorded trace as written in the experiment, and the trace once loaded.
     var tracePath: String?
     var trace: LatencyTrace?
-    /// Pauses of processes.
     package var stalls: Stalls?
 
-    /// The settings that this type reads.
+    /// The names of the settings that this type parses.
     static let names = ["tail", "loss", "retransmit", "ramp", "stalls", "trace"]
 
     /// Whether messages are delayed or lost.
     package var affectsNetwork: Bool { tail != nil || loss != nil || ramp != nil || trace != nil }
 
-    /// A drawn time as a whole number, from a microsecond to a day.
+    /// Converts a sampled duration to an integer, clamped between 1 microsecond and 1 day.
     static func microseconds(_ value: Double) -> Int { Int(min(max(value, 1), 86_400e6)) }
 
-    /// Sets what a line names; `off` clears it.
+    /// Applies one setting of an experiment file; the value `off` clears it.
     mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
         guard let first = words.first else { throw LabError("\"\(name)\" needs a value, or off") }
         let isOff = words == ["off"]
@@ -94,7 +93,7 @@ package struct Conditions: Sendable, Equatable {
         }
     }
 
-    /// The values of the `name=value` words after the first word, in the order of their names.
+    /// Returns the values of the `name=value` options after the first word, in the order of `names`.
     private static func options(
         of setting: Substring, _ words: [Substring], _ names: [Substring]
     ) throws(LabError) -> [Substring?] {

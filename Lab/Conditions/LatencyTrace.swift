@@ -8,7 +8,7 @@ struct LatencyTrace: Sendable, Equatable {
     private(set) var times: [Int] = []
     /// One-way latencies in microseconds; nil where messages were lost.
     private(set) var latencies: [Int?] = []
-    /// Microseconds after which it repeats.
+    /// The period with which the trace repeats, in microseconds.
     private(set) var length = 0
     private let columnNames: String
 
@@ -23,7 +23,7 @@ struct LatencyTrace: Sendable, Equatable {
         return latencies[low]
     }
 
-    /// Describes what was read, so that a misread unit shows.
+    /// A description of the parsed trace, which lets the user spot a misread unit.
     var summary: String {
         let known = latencies.compactMap { $0 }.sorted()
         func text(_ value: Int) -> String { Decimal.text(thousandths: value) }
@@ -33,7 +33,7 @@ struct LatencyTrace: Sendable, Equatable {
             + "one-way latency: median \(text(known[known.count / 2])) ms, maximum \(text(known[known.count - 1])) ms"
     }
 
-    /// Reads a file's text; errors name its line.
+    /// Parses the text of a CSV file; errors include the line number.
     init(_ text: String, file: String) throws(LabError) {
         guard let columns = TraceColumns(in: text) else {
             throw LabError(
@@ -59,7 +59,7 @@ struct LatencyTrace: Sendable, Equatable {
         spreadEqualTimes()
     }
 
-    /// Rows with the same time, as from a clock of whole seconds, share the interval until the next time.
+    /// Spreads rows with equal times (as from a clock with 1 s resolution) evenly up to the next distinct time.
     private mutating func spreadEqualTimes() {
         var start = 0
         while start < times.count {

@@ -1,4 +1,4 @@
-// NetworkModel.swift: what the conditions of a series do to each message, in any world.
+// NetworkModel.swift: applies the conditions of a series to each message, in any world.
 // Belongs here: delays and losses. Never here: the base latency and the order of messages (the worlds).
 
 import Raft
@@ -6,9 +6,8 @@ import Raft
 /// The state of the links during one trial; both directions of a link share their outages and their trace.
 package struct NetworkModel {
     private struct Link {
-        /// Where in the trace this link begins.
         var traceOffset: Int
-        /// Outages that are not over, in order; they are drawn when a message needs them.
+        /// Current and future outages, in order; generated lazily as messages are sent.
         var outages: [Range<Int>] = []
         var drawnUntil = 0
     }
@@ -18,11 +17,11 @@ package struct NetworkModel {
     private var links: [Link] = []
     private let rampOffset: Int
 
-    /// A replaced member has a new number, so there may be more of these than members.
+    /// Exceeds the maximum cluster size, because a replacement member gets a new machine index.
     private static let machinesMax = 16
-    /// The maximum delay from the tail, and from retransmissions.
+    /// Caps the tail delay and the time spent on retransmissions, in microseconds.
     private static let delayMax = 60_000_000
-    /// What TCP waits at first, for messages that cannot be lost.
+    /// TCP's initial retransmission timeout, used for reliable messages if the conditions set none.
     private static let defaultRetransmit = Span.milliseconds(200)
 
     /// Starts each link at a random point of the ramp and the trace.
@@ -39,8 +38,8 @@ package struct NetworkModel {
     /// The microseconds that a message takes beyond the base latency; nil if it is lost.
     ///
     /// - Parameters:
-    ///   - now: when it is sent; never earlier than for the previous message.
-    ///   - isReliable: whether it is retransmitted even if the conditions drop messages.
+    ///   - now: the send time, which must not decrease between calls.
+    ///   - isReliable: whether to retransmit a lost message even if the conditions have no `retransmit` setting.
     package mutating func delay(from: Int, to: Int, now: Int, isReliable: Bool = false) -> Int? {
         let link = min(from, to) * Self.machinesMax + max(from, to)
         links[link].outages.removeAll { $0.upperBound <= now }
@@ -55,7 +54,7 @@ package struct NetworkModel {
         return waited
     }
 
-    /// The microseconds that a probe and its response take beyond the base latency; nil if one is lost.
+    /// The microseconds that a probe and its response take beyond the base latency; nil if either is lost.
     package mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
         guard let outbound = delay(from: from, to: to, now: now),
             let inbound = delay(from: to, to: from, now: now)
@@ -84,7 +83,7 @@ package struct NetworkModel {
         return delay
     }
 
-    /// With bursts this is Gilbert's model: a link alternates between working and outages, for exponential times.
+    /// Decides whether a message is lost; bursts follow Gilbert's model, with exponential up and down times.
     private mutating func isLost(on link: Int, at time: Int) -> Bool {
         guard let loss = conditions.loss, loss.rate > 0 else { return false }
         guard let burst = loss.burst else { return random.unit() <= loss.rate }

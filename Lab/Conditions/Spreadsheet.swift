@@ -1,6 +1,6 @@
 // Spreadsheet.swift: the cells and numbers of a CSV file, as spreadsheets and scripts save them.
 // Belongs here: delimiters, quotes, decimal marks. Never here: what columns mean (LatencyTrace.swift).
-// Why not a library: the lab depends on nothing but the consensus core, so that it builds in seconds.
+// Why not a library: the lab depends only on the Raft module, so that it builds in seconds.
 
 /// Splits delimited text.
 enum Spreadsheet {
@@ -11,7 +11,7 @@ enum Spreadsheet {
 
         subscript(column: Int) -> String { column < cells.count ? cells[column] : "" }
 
-        /// Whether it begins with `#`, and not with a spreadsheet's error such as `#DIV/0!` or `#N/A`.
+        /// Whether the row begins with `#`, excluding spreadsheet errors such as `#DIV/0!` or `#N/A`.
         var isComment: Bool {
             let first = cells[0]
             let isError = first == first.uppercased() && first.dropFirst().first?.isLetter == true
@@ -60,7 +60,7 @@ enum Spreadsheet {
         return String(rest)
     }
 
-    /// The decimal mark that a number proves its file to use; nil for `12` and for the ambiguous `1,234`.
+    /// Infers the decimal mark from a number; nil for `12` and for the ambiguous `1,234`.
     static func decimalMark(shownBy number: Substring) -> Character? {
         let marks = number.filter { $0 == "." || $0 == "," }
         guard let last = marks.last else { return nil }
@@ -71,7 +71,7 @@ enum Spreadsheet {
         return mayBeGrouped ? nil : last
     }
 
-    /// The value of a number whose thousands may be grouped; nil if it is none.
+    /// Parses a number that may have thousands separators; nil if it is invalid.
     static func value(of number: Substring, decimalMark: Character) -> Double? {
         let parts = number.split(separator: decimalMark, omittingEmptySubsequences: false)
         let groups = parts[0].split(omittingEmptySubsequences: false) {

@@ -9,7 +9,7 @@ enum Timestamp {
 
     /// The microseconds since 1970, or since midnight if there is no date; nil if the text is neither.
     ///
-    /// - Parameter previous: the time of the row before, by which midnight is recognized.
+    /// - Parameter previous: the time of the previous row, used to detect a rollover at midnight.
     static func microseconds(of text: String, after previous: Double?) -> Double? {
         let parts = text.split(maxSplits: 1) { $0 == "T" || $0 == " " }
         guard parts.count == 2 else {

@@ -5,7 +5,7 @@
 struct TraceColumns {
     private struct Column {
         let index: Int
-        /// Microseconds in the unit that the header names; nil if it names none.
+        /// Microseconds per unit; nil if the header names no unit.
         let unit: Double?
     }
 
@@ -28,7 +28,7 @@ struct TraceColumns {
         "rtt", "ping", "ping time", "round trip", "round trip time",
     ]
     private static let oneWayNames = ["latency", "delay", "one way latency", "one way delay"]
-    /// Words that a name may have besides its unit.
+    /// Words that are ignored in a column name.
     private static let fillers = ["in", "avg", "average", "mean", "utc", "unix", "epoch"]
     private static let lostWords = [
         "", "-", "–", "—", "*", "lost", "loss", "timeout", "timed out", "nan", "na", "n/a", "#n/a",
@@ -57,7 +57,7 @@ struct TraceColumns {
             words.filter { Self.units[$0] == nil && !Self.fillers.contains($0) }.joined(
                 separator: " ")
         }
-        // With two candidates, any choice could be the wrong one.
+        // Require exactly one matching column, because a guess between two could be wrong.
         func find(_ known: [String]) -> Column? {
             let indexes = names.indices.filter { known.contains(names[$0]) }
             guard let index = indexes.first, indexes.count == 1 else { return nil }
@@ -78,7 +78,7 @@ struct TraceColumns {
         var spaced = ""
         for character in name {
             if character.isUppercase, spaced.last?.isLowercase == true { spaced.append(" ") }
-            // The micro sign of a Windows code page is not UTF-8.
+            // The micro sign of a Windows code page is invalid UTF-8 and decodes as U+FFFD.
             spaced.append(character == "\u{FFFD}" ? "u" : character)
         }
         return spaced.lowercased().split { !$0.isLetter }.map(String.init)
@@ -103,7 +103,7 @@ struct TraceColumns {
                 throw LabError("\(file):\(row.line): \(error)")
             }
         }
-        // Spreadsheets store dates as days, which would pass for a very short trace in seconds.
+        // Spreadsheets store dates as day numbers, which would be misread as a very short trace in seconds.
         if time.unit == nil, let first = samples.first?.time, let last = samples.last?.time,
             first > 30_000e6, first != last, abs(last - first) < 1000 * Double(samples.count - 1)
         {
@@ -150,7 +150,7 @@ struct TraceColumns {
             throw LabError(
                 "\"\(timeCell)\" is not a time such as 12.5, 14:03:07 or 2026-01-31T14:03:07Z")
         }
-        // Seconds since 1970 have ten digits, so this is a finer unit.
+        // Unix times in seconds have ten digits, so a value with twelve or more must be in a smaller unit.
         guard time.unit != nil || moment < 1e17 else {
             throw LabError("name the unit of \"\(timeCell)\" in the header, as in time_ms")
         }
@@ -165,7 +165,7 @@ struct TraceColumns {
         return (moment, Int((isRoundTrip ? value / 2 : value).rounded()))
     }
 
-    /// A cell such as `12.5 ms` as its number and its unit.
+    /// Splits a cell such as `12.5 ms` into its number and unit.
     private static func split(_ cell: String) -> (number: Substring, unit: String) {
         var number = cell[...]
         while number.last?.isLetter == true { number.removeLast() }

@@ -1,9 +1,9 @@
-// CoreDisk.swift: a member's disk, as far as the consensus core knows of it.
-// Belongs here: what waits, what is being written, what lasts. Never here: how long it takes (CoreWorld.swift).
+// CoreDisk.swift: a model of a member's disk, holding only Raft's persistent state.
+// Belongs here: queued, in-flight and durable writes. Never here: disk latency (CoreWorld.swift).
 
 import Raft
 
-/// One disk: it writes one thing at a time, and all that came meanwhile at once.
+/// A disk with one write in flight; saves that arrive meanwhile are batched into the next write.
 struct CoreDisk {
     private struct Write {
         var truncateAfter: LogIndex?
@@ -12,16 +12,16 @@ struct CoreDisk {
         var number: SaveNumber
     }
 
-    /// What lasts.
+    /// The durable state, which survives a crash.
     private(set) var hardState = HardState()
     private(set) var entries: [Entry] = []
 
     private var waiting: [Write] = []
     private var inFlight: [Write] = []
-    /// Messages that may leave once their save lasts.
+    /// Messages that must not be sent until their save is durable.
     private var held: [(number: SaveNumber, message: Message)] = []
 
-    /// Takes what a step asks for.
+    /// Queues the save of a Raft step, and holds the messages that depend on it.
     mutating func enqueue(_ effects: Effects) {
         if effects.needsSave {
             waiting.append(
@@ -32,14 +32,14 @@ struct CoreDisk {
         for message in effects.sendAfterSave { held.append((effects.saveNumber, message)) }
     }
 
-    /// Begins to write all that waits; false if there is nothing, or the disk is busy.
+    /// Starts writing all queued saves; returns false if there are none or the disk is busy.
     mutating func begin() -> Bool {
         guard inFlight.isEmpty, !waiting.isEmpty else { return false }
         swap(&inFlight, &waiting)
         return true
     }
 
-    /// Ends the write that is under way: which save lasts, and what may leave.
+    /// Completes the write in flight; returns the last durable save and the messages that may now be sent.
     mutating func finish() -> (number: SaveNumber, messages: [Message])? {
         guard let last = inFlight.last else { return nil }
         for write in inFlight {
@@ -55,7 +55,7 @@ struct CoreDisk {
         return (last.number, messages)
     }
 
-    /// Loses what does not last.
+    /// Discards everything that is not durable.
     mutating func crash() {
         waiting = []
         inFlight = []

@@ -1,43 +1,39 @@
-// CoreEvent.swift: what can happen in a cluster of cores.
-// Belongs here: the events. Never here: what they do (CoreWorld.swift).
+// CoreEvent.swift: the events of world `core`, a simulated cluster of Raft nodes.
+// Belongs here: the event types. Never here: handling them (CoreWorld.swift).
 
 import Raft
 
-/// One thing that happens.
+/// A scheduled event; members and clients are identified by index.
 enum CoreEvent {
-    /// A member looks at its clock.
+    /// A member's timer fires.
     case wake(Int)
-    /// A message of the core comes.
+    /// A Raft message arrives.
     case message(Message)
-    /// A member hears that another's process has closed its connection.
+    /// Member `at` learns that member `by` closed their connection.
     case closed(by: Int, at: Int)
-    /// A disk has finished what it wrote, if the process that asked is still there.
+    /// A member's disk write completes; ignored if the member has restarted since (`run` is its restart count).
     case written(Int, run: Int)
-    /// A fault begins, or the next part of it.
     case fault(FaultStep)
-    /// A process stalls, and continues.
+    /// A member's process pauses.
     case stall(Int)
     case stallEnded(Int)
-    /// A member learns how long a probe took; nil if it was lost.
+    /// A member learns the round-trip time of a probe; nil if the probe was lost.
     case roundTrip(at: Int, to: Int, microseconds: Int?)
-    /// A client begins its next request.
     case sendRequest(client: Int)
-    /// A client tries again, if it still waits for that try.
+    /// A client retries, if it is still waiting for attempt `number`.
     case retry(client: Int, number: Int)
-    /// A member hands a request on to the leader.
+    /// A forwarded request arrives at the presumed leader.
     case forwarded(client: Int, number: Int, to: Int)
-    /// The leader's answer comes back to the client's member.
+    /// The leader's response arrives at the client's member.
     case responseArrived(client: Int, number: Int)
 }
 
-/// A part of a fault.
+/// A phase of the injected fault.
 enum FaultStep {
-    /// It begins.
     case begin
-    /// It is over.
     case end
-    /// A member is stopped as an upgrade does it, once it does not lead.
+    /// Stops a member for a rolling restart, after transferring leadership if it is the leader.
     case replace(Int)
-    /// It starts again.
+    /// Restarts a stopped member.
     case start(Int)
 }

@@ -1,28 +1,22 @@
-// CoreMember.swift: one member of a cluster of cores: the core, its clock, its disk.
-// Belongs here: how settings become a core, and how its clock ticks. Never here: the others (CoreWorld.swift).
+// CoreMember.swift: one member in world `core`, with its Raft node, clock and disk.
+// Belongs here: configuring the node from the settings, and its ticks. Never here: the cluster (CoreWorld.swift).
 
 import Raft
 
-/// One member.
 struct CoreMember {
-    /// Its part in the agreement.
     var node: RaftNode
-    /// Its disk.
     var disk = CoreDisk()
-    /// Whether its process is there.
     var isUp = true
-    /// Whether its process stalls.
     var isPaused = false
-    /// How often its process has been started.
     private(set) var restartCount = 0
-    /// What came while it stalled.
+    /// Events that arrived while the process was paused.
     var deferredEvents: [CoreEvent] = []
-    /// When it looks at its clock next.
+    /// The time of the next scheduled `wake` event; `Int.max` if there is none.
     var wakeAt = Int.max
 
-    /// When its clock stood at zero; clocks of different members tick at different moments.
+    /// The time of tick zero, randomized so that members do not tick in phase.
     private var clockOrigin: Int
-    /// Ticks that the core has been told of.
+    /// The number of ticks delivered to the node.
     private var ticks = 0
     private let tick: Int
 
@@ -35,7 +29,7 @@ struct CoreMember {
             restoring: Restored(voters: voters))
     }
 
-    /// A setting of the core that experiments may change is handed on here.
+    /// Maps the experiment's settings to a Raft configuration.
     private static func configuration(
         _ index: Int, _ settings: Settings, seed: UInt64
     ) -> Configuration {
@@ -43,7 +37,7 @@ struct CoreMember {
         func ticks(_ span: Span) -> Int { (span.microseconds + tick / 2) / tick }
         var result = Configuration(id: MemberID(UInt64(index) + 1), seed: seed)
         result.heartbeatTicks = max(1, ticks(settings.heartbeatSpan))
-        // Times that differ may be the same number of ticks; the core wants them in their order.
+        // Rounding to ticks can make durations equal, but Raft requires heartbeat < suspicion <= election timeout.
         result.suspicionTicks = settings.detection.map {
             max(2 * result.heartbeatTicks + 1, ticks($0))
         }
@@ -56,7 +50,7 @@ struct CoreMember {
         return result
     }
 
-    /// Starts its process again, from what its disk has.
+    /// Restarts the process from the durable state on its disk.
     mutating func restart(
         _ index: Int, _ settings: Settings, now: Int, _ random: inout SeededGenerator
     ) {
@@ -74,10 +68,10 @@ struct CoreMember {
         isPaused = false
     }
 
-    /// When the next tick that may have an effect comes.
+    /// The time of the next tick that may have an effect.
     var nextTickTime: Int { clockOrigin + (ticks + node.ticksUntilDue) * tick }
 
-    /// Hands in the ticks until now that only count; true if one that may do more is left, and it is taken off.
+    /// Skips the idle ticks up to `now`; returns true if a tick is due, which the caller must then deliver.
     mutating func advanceClock(now: Int) -> Bool {
         let passed = (now - clockOrigin) / tick
         guard ticks < passed else { return false }
@@ -89,6 +83,6 @@ struct CoreMember {
         return true
     }
 
-    /// Forgets the time in which it stalled, as the server does: what came meanwhile is heard first.
+    /// Discards the ticks missed during a pause, as the server does, so queued messages are handled before any timeout.
     mutating func discardPausedTime(now: Int) { clockOrigin = now - ticks * tick }
 }

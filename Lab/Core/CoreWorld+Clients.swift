@@ -1,18 +1,18 @@
-// CoreWorld+Clients.swift: who writes to and reads from a cluster of cores.
-// Belongs here: clients, and members that hand their writes on to the leader. Never here: what is made of the answers
-// (ClientLog.swift). Each client sits beside a member that the fault leaves alone, and asks again when its member hears
-// of another leader: how long clients take to find such a member is a matter of the worlds `server` and `processes`.
+// CoreWorld+Clients.swift: the clients that write and read in world `core`.
+// Belongs here: clients, and forwarding to the leader. Never here: statistics on responses (ClientLog.swift). Each
+// client is colocated with a member that the fault spares, and retries when that member sees a leader change. Only the
+// worlds `server` and `processes` model the time that a client needs to find such a member.
 
 import Raft
 
-/// One client: one request at a time.
+/// A client with one request in flight at a time.
 struct CoreClient {
-    /// The member that it asks.
+    /// The index of the member that the client sends requests to.
     var member: Int
     var isWriter: Bool
-    /// Counts its requests and tries; answers to earlier ones come too late.
+    /// The number of the current attempt; responses to earlier attempts are ignored.
     var number = 0
-    /// When it began the last one.
+    /// The start time of the current attempt.
     var began = 0
     var isWaiting = false
 }
@@ -25,10 +25,10 @@ struct ProposedWrite {
 }
 
 extension CoreWorld {
-    /// A member without a leader looks again after this long.
+    /// The delay before a request is retried, for example because no leader is known.
     private static let retryMicroseconds = 1000
 
-    /// Puts clients beside the members, and lets them begin.
+    /// Distributes the clients over the members and schedules their first requests.
     mutating func startClients() {
         for isWriter in [true, false] {
             for number in 0..<settings.clients {
@@ -40,12 +40,12 @@ extension CoreWorld {
         }
     }
 
-    /// Whether a client still waits for the answer to this try.
+    /// Whether the client is still waiting for the response to attempt `number`.
     func isWaiting(_ client: Int, _ number: Int) -> Bool {
         clients[client].isWaiting && clients[client].number == number
     }
 
-    /// A client asks, or asks again.
+    /// Sends a client's next request, or retries its current one.
     mutating func sendRequest(_ client: Int) {
         leaveFaultedMember(client)
         clients[client].number += 1
@@ -66,7 +66,7 @@ extension CoreWorld {
             .forwarded(client: client, number: number, to: target))
     }
 
-    /// Goes to another member if this one is down, or hit by the fault.
+    /// Moves the client to another member if its member is down or a target of the fault.
     private mutating func leaveFaultedMember(_ client: Int) {
         let avoided = avoided
         guard avoided.count < members.count else { return }
@@ -75,14 +75,14 @@ extension CoreWorld {
         }
     }
 
-    /// Members that clients leave.
+    /// The members that clients avoid.
     private var avoided: [Int] {
         let hasBegun = record.fault.map { now >= $0.time } ?? false
         let faulted = hasBegun ? faultedMembers : []
         return members.indices.filter { !members[$0].isUp || faulted.contains($0) }
     }
 
-    /// Clients whose member is gone or hit go on elsewhere at once.
+    /// Immediately resends pending requests elsewhere if their member is down or a target of the fault.
     mutating func moveClients() {
         let avoided = avoided
         for client in clients.indices
@@ -97,11 +97,11 @@ extension CoreWorld {
             .retry(client: client, number: clients[client].number))
     }
 
-    /// Deals with a request for the leader.
+    /// Handles a write or a lease read at the presumed leader.
     mutating func handleRequest(_ client: Int, _ number: Int, at member: Int) {
         guard !clients[client].isWriter else { return propose(client, number, at: member) }
         let node = members[member].node
-        // Before it has committed anything of its term it does not know what others have (thesis §6.4).
+        // A leader's commit index may be stale until it commits an entry of its own term (thesis §6.4).
         guard node.role == .leader, node.commit > .zero,
             node.entry(at: node.commit).id.term == node.term
         else {
@@ -111,7 +111,7 @@ extension CoreWorld {
         respond(client, number, from: member)
     }
 
-    /// Answers a client, which may sit beside another member.
+    /// Responds to a client, over the network if the client is connected to another member.
     private mutating func respond(_ client: Int, _ number: Int, from member: Int) {
         let home = clients[client].member
         if home == member { return completeRequest(client, number) }
@@ -120,7 +120,7 @@ extension CoreWorld {
             at: arrival(from: member, to: home), .responseArrived(client: client, number: number))
     }
 
-    /// Puts a client's write into the log, if this member leads.
+    /// Proposes a client's write, and schedules a retry if the member drops the proposal.
     private mutating func propose(_ client: Int, _ number: Int, at member: Int) {
         let before = members[member].node.last
         proposed[member].append(
@@ -133,12 +133,12 @@ extension CoreWorld {
         if isWaiting(client, number) { retry(client) }
     }
 
-    /// An entry says when it was proposed, for who watches.
+    /// Encodes the proposal time as the entry's payload, to measure watch latency.
     private static func payload(_ time: Int) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: time >> ($0 * 8)) }
     }
 
-    /// A member has taken in what is committed: its clients' writes are answered, and those who watch there are told.
+    /// Applies committed entries on a member, completing the writes, reads and watch that wait for them.
     mutating func apply(_ range: Range<LogIndex>, at member: Int) {
         guard settings.clients > 0 else { return }
         notifyWatcher(range, at: member)
@@ -166,13 +166,13 @@ extension CoreWorld {
         }
     }
 
-    /// A member knows how far it has to be for a read.
+    /// Queues a read whose read index the member has received.
     mutating func readConfirmed(_ read: ReadState, at member: Int) {
         record.reads.append(CoreRecord.Read(state: read, member: member))
         serveReads(at: member)
     }
 
-    /// Answers the reads that a member has got far enough for.
+    /// Completes the reads whose read index the member has applied.
     private mutating func serveReads(at member: Int) {
         let applied = members[member].node.commit
         var ready: [ReadContext] = []
@@ -194,7 +194,7 @@ extension CoreWorld {
         Int(context.rawValue & 0xFFFF_FFFF)
     }
 
-    /// A client has its answer, and soon asks the next thing.
+    /// Records a response and schedules the client's next request.
     mutating func completeRequest(_ client: Int, _ number: Int) {
         guard isWaiting(client, number) else { return }
         clients[client].isWaiting = false
@@ -204,7 +204,7 @@ extension CoreWorld {
         events.add(at: max(now, began + settings.requestInterval.microseconds), .sendRequest(client: client))
     }
 
-    /// What a member's clients wait for may have been lost with the last leader.
+    /// Resends the pending requests of a member's clients, which may have been lost with the previous leader.
     mutating func resendRequests(at member: Int) {
         for client in clients.indices where clients[client].member == member && clients[client].isWaiting
         {

@@ -1,5 +1,5 @@
-// CoreWorld+Conditions.swift: stalls and round-trip probes in a cluster of cores.
-// Belongs here: their events. Never here: their distributions (Conditions/), the one fault (CoreWorld+Faults.swift).
+// CoreWorld+Conditions.swift: process stalls and round-trip probes in world `core`.
+// Belongs here: their events. Never here: their distributions (Conditions/), the main fault (CoreWorld+Faults.swift).
 
 import Raft
 
@@ -33,7 +33,7 @@ extension CoreWorld {
         resume(member)
     }
 
-    /// Sends a probe beside a heartbeat; the leader learns its time with the response, and the follower after that.
+    /// Simulates a probe sent with a heartbeat; the leader learns the round-trip time first, then the follower.
     mutating func probe(from leader: Int, to follower: Int) {
         let base = settings.latency.draw(&networkRandom) + settings.latency.draw(&networkRandom)
         let extra = network == nil ? 0 : network?.roundTrip(from: leader, to: follower, now: now)

@@ -1,41 +1,41 @@
-// CoreWorld+Faults.swift: what goes wrong in a cluster of cores, and when.
-// Belongs here: bringing a fault about and ending it. Never here: the words for it (Fault.swift).
+// CoreWorld+Faults.swift: fault injection in world `core`.
+// Belongs here: scheduling, injecting and healing the fault. Never here: its syntax (Fault.swift).
 
 import Raft
 
 extension CoreWorld {
-    /// How long the cluster has before the fault: every member has found its leader by then.
+    /// The microseconds before the fault, long enough for every member to learn the leader.
     private var warmUp: Int {
         4 * settings.heartbeatSpan.microseconds + 20 * settings.latency.maximum.microseconds
             + 10 * settings.fsync.maximum.microseconds + clientWarmUp + settings.warmup.microseconds
     }
 
-    /// Clients show what is usual before it changes.
+    /// Extra warm-up in which clients measure their baseline latency.
     private var clientWarmUp: Int { settings.clients == 0 ? 0 : 20 * settings.requestInterval.microseconds }
 
-    /// When the fault begins; `after heartbeat` and `at heartbeat` wait for the next one from then on.
+    /// Draws the earliest time of the fault; `after heartbeat` and `at heartbeat` then wait for the next heartbeat.
     mutating func faultTime() -> Int { warmUp + randomHeartbeatOffset() }
 
-    /// Any moment between two heartbeats.
+    /// Draws a uniform offset within the heartbeat interval.
     mutating func randomHeartbeatOffset() -> Int {
         Int(faultRandom.next(below: UInt64(settings.heartbeatSpan.microseconds)))
     }
 
-    /// When the trial ends at the latest.
+    /// The deadline of the trial.
     var endTime: Int {
         record.fault.map { $0.time + settings.length.microseconds } ?? warmUp + 60_000_000
     }
 
-    /// Whether nothing more can happen that is measured.
+    /// Whether the trial can end early because all measurements are final.
     var isOver: Bool {
-        // With a detector or disturbances, the new leader may not last.
+        // With a `detector` setting or disturbances, the new leader may be deposed again.
         guard settings.clients == 0, record.committed != nil, settings.fault.duration == nil,
             settings.detector == nil, !isDisturbed
         else { return false }
         return settings.fault.kind == .kill || settings.fault.kind == .power
     }
 
-    /// Who leads, as the member with the highest term sees it that is there.
+    /// The running leader with the highest term.
     var leader: Int? {
         members.indices.filter { members[$0].isUp && members[$0].node.role == .leader }
             .max { members[$0].node.term < members[$1].node.term }
@@ -54,7 +54,7 @@ extension CoreWorld {
         }
     }
 
-    /// Waits until the cluster is as the fault wants it, and picks whom it hits.
+    /// Picks the targets of the fault once all members agree on a leader; until then, reschedules itself.
     private mutating func prepareFault() {
         endWarmUp()
         guard let leader, members.allSatisfy({ $0.node.leader == members[leader].node.id }) else {
@@ -63,7 +63,7 @@ extension CoreWorld {
         }
         if settings.logsDiffer, lastSent == nil {
             divergeLogs(leader)
-            // One more heartbeat, so that this has no part in when the fault comes.
+            // Wait one more heartbeat interval, so that diverging the logs does not affect the fault's timing.
             events.add(at: now + settings.heartbeatSpan.microseconds, .fault(.begin))
             return
         }
@@ -71,16 +71,16 @@ extension CoreWorld {
         for position in others.indices.dropFirst().reversed() {
             others.swapAt(position, Int(faultRandom.next(below: UInt64(position) + 1)))
         }
-        // Then row 2 of a matrix of ways is the one that lacks most, and so on.
+        // Sort by log length, so that row 2 of a link matrix is the follower with the shortest log.
         if let lastSent { others.sort { lastSent[$0] < lastSent[$1] } }
         record.fault = CoreRecord.FaultStart(
             time: now, term: members[leader].node.term, leader: leader, others: others)
         if settings.fault.timing == .random { return beginFault() }
-        // The next heartbeat begins it: `look` sees that.
+        // A sentinel: `didSendHeartbeats` sets the real time at the leader's next heartbeat.
         record.fault?.time = Int.max / 2
     }
 
-    /// A leader has sent heartbeats to all at this moment.
+    /// Schedules a fault that is waiting for the leader's next round of heartbeats.
     mutating func didSendHeartbeats() {
         guard record.fault?.time == Int.max / 2 else { return }
         let delay = settings.fault.timing == .atHeartbeat ? 0 : randomHeartbeatOffset()
@@ -88,7 +88,7 @@ extension CoreWorld {
         events.add(at: now + delay, .fault(.begin))
     }
 
-    /// Gives each follower another end of the log: the leader writes on, and each gets less of it than the one before.
+    /// Gives each follower a different log length, by proposing entries and limiting how many each one receives.
     private mutating func divergeLogs(_ leader: Int) {
         let last = members[leader].node.last.index
         var rank = 0
@@ -132,7 +132,7 @@ extension CoreWorld {
         moveClients()
     }
 
-    /// Whom the fault hits.
+    /// The indexes of the members that the fault targets.
     var faultedMembers: [Int] {
         guard let snapshot = record.fault else { return [] }
         switch settings.fault.kind {
@@ -163,9 +163,7 @@ extension CoreWorld {
         }
     }
 
-    /// Ends a process.
-    ///
-    /// - Parameter closesConnections: whether its system lives on, and closes the connections.
+    /// Crashes a member's process; `closesConnections` is true if the host survives and closes the sockets.
     private mutating func crash(_ member: Int, closesConnections: Bool) {
         members[member].isUp = false
         members[member].deferredEvents = []
@@ -175,13 +173,13 @@ extension CoreWorld {
         for other in members.indices where other != member { disconnect(member, from: other) }
     }
 
-    /// A member's connection with another one ends on its side.
+    /// Closes a connection at `member`; `other` notices if the link works.
     mutating func disconnect(_ member: Int, from other: Int) {
         guard reaches[member][other] else { return }
         events.add(at: arrival(from: member, to: other), .closed(by: member, at: other))
     }
 
-    /// Stops a member as an upgrade does it, a leader after it has handed over; then the next one is due.
+    /// Restarts a member as in a rolling upgrade, transferring leadership first, and schedules the next member.
     private mutating func replace(_ member: Int) {
         guard member < members.count else { return }
         let downtime = (settings.fault.duration ?? .seconds(1)).microseconds

@@ -1,20 +1,20 @@
-// CoreWorld+Record.swift: what a trial of cores gives.
-// Belongs here: looking at steps, and the row that follows. Never here: what clients see (ClientLog.swift).
+// CoreWorld+Record.swift: the measurements of a trial in world `core`.
+// Belongs here: observing Raft steps, and building the `Trial`. Never here: client latencies (ClientLog.swift).
 
 import Raft
 
-/// What is noted while a trial runs.
+/// The observations collected during a trial.
 struct CoreRecord {
-    /// The fault and what was so when it came.
+    /// The time of the fault and the cluster's state at that time.
     struct FaultStart {
         var time: Int
         var term: Term
         var leader: Int
-        /// The other members, in an order by chance.
+        /// The followers, in random order, or by log length if logs differ.
         var others: [Int]
     }
 
-    /// A read that may be answered once its member has taken in what it must see.
+    /// A read that completes once its member has applied the read index.
     struct Read {
         var state: ReadState
         var member: Int
@@ -23,7 +23,7 @@ struct CoreRecord {
     /// The term of the first leader, and the heartbeats so far.
     var firstTerm: Term?
     var heartbeats = 0
-    /// What happened before the fault was due.
+    /// The term changes and heartbeats counted during the warm-up.
     var warmUp: (terms: Int, heartbeats: Int)?
     var fault: FaultStart?
     var noticed: Int?
@@ -31,12 +31,11 @@ struct CoreRecord {
     var committed: Int?
     var settled: Int?
     var candidacies = 0
-    /// How often a member came to lead after the fault.
+    /// The number of elections won after the fault.
     var elections = 0
     var clients = ClientLog()
-    /// Whether a watch has told of a write begun after the fault.
+    /// Whether a watch has delivered a write that began after the fault.
     var isWatchNotified = false
-    /// Reads that wait until their member has got far enough.
     var reads: [Read] = []
     var timeline: Timeline?
 
@@ -44,7 +43,7 @@ struct CoreRecord {
 }
 
 extension CoreWorld {
-    /// Looks at what a step has changed.
+    /// Records the outcome of a Raft step; `role` and `term` are the values before the step.
     mutating func recordStep(at member: Int, _ role: Role, _ term: Term, _ effects: Effects) {
         let node = members[member].node
         if node.role != role {
@@ -78,14 +77,14 @@ extension CoreWorld {
         }
     }
 
-    /// Notes what the warm-up has seen, when the fault is first due.
+    /// Saves the warm-up counters when the fault is first due.
     mutating func endWarmUp() {
         guard record.warmUp == nil else { return }
         let term = members.map { $0.node.term.rawValue }.max() ?? 0
         record.warmUp = (Int(term - (record.firstTerm?.rawValue ?? 0)), record.heartbeats)
     }
 
-    /// Makes the row.
+    /// Computes the results of the trial.
     mutating func finish() -> (trial: Trial, timeline: Timeline?, diagram: SequenceDiagram?) {
         var trial = Trial(seed: seed)
         if settings.warmup > .zero {
@@ -125,7 +124,7 @@ extension CoreWorld {
         return .never
     }
 
-    /// Whether an entry that is proposed at the end is committed.
+    /// Proposes an entry on every running leader, and returns whether one commits in time.
     private mutating func acceptsWrites() -> Bool {
         let memberIndexes = members.indices.filter {
             members[$0].isUp && !members[$0].isPaused && members[$0].node.role == .leader
@@ -138,7 +137,7 @@ extension CoreWorld {
             now = time
             handle(event)
         }
-        // Time passes also while all members stall.
+        // Advance the clock even if no event ran, as when all members are stalled.
         now = deadline
         return zip(memberIndexes, wanted).contains { member, entry in
             let node = members[member].node

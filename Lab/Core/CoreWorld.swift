@@ -1,7 +1,6 @@
-// CoreWorld.swift: a cluster of consensus cores under virtual time, for one trial.
-// Belongs here: the loop, the network, the disks. Elsewhere: CoreWorld+Faults.swift (what goes wrong),
-// CoreWorld+Clients.swift (who writes and reads), CoreWorld+Record.swift (what is measured).
-// Never here: clocks and chance of the machine.
+// CoreWorld.swift: a cluster of bare Raft nodes under virtual time, for one trial.
+// Belongs here: the event loop, network and disks. Never here: the host's clock or randomness. Faults, clients and
+// measurements are in CoreWorld+Faults.swift, CoreWorld+Clients.swift and CoreWorld+Record.swift.
 
 import Raft
 
@@ -9,32 +8,31 @@ import Raft
 package struct CoreWorld {
     let settings: Settings
     let seed: UInt64
-    /// Microseconds since the beginning.
+    /// Virtual time, in microseconds since the start of the trial.
     var now = 0
     var members: [CoreMember]
     var events = EventSchedule<CoreEvent>()
-    /// Whom each member reaches.
+    /// The connectivity matrix, indexed by sender and then receiver.
     var reaches: [[Bool]]
-    /// When the last message on a way arrives: none overtakes another.
+    /// The arrival time of the last message on each link, which keeps delivery in order.
     private var arrivals: [[Int]]
-    /// Chance of the network, of the disks, and of all else: one more draw in one disturbs no other.
+    /// Separate PRNG streams, so that an extra draw from one does not change the others.
     var networkRandom: SeededGenerator
     private var diskRandom: SeededGenerator
     var faultRandom: SeededGenerator
     var stallRandom: SeededGenerator
-    /// Nil if links have nothing but their latency.
+    /// Nil if links have only their base latency.
     var network: NetworkModel?
-    /// What each write to a disk takes longer.
+    /// The extra latency of each member's disk writes, in microseconds.
     var diskDelays: [Int]
-    /// The last entry that a follower is sent before the fault, if their logs are to differ.
+    /// The highest index that each follower receives before the fault; nil unless logs are being diverged.
     var lastSent: [LogIndex]?
     var clients: [CoreClient] = []
-    /// Writes in a leader's log whose clients wait, by member, in the order of the log.
+    /// Each member's uncommitted client writes, in log order.
     var proposed: [[ProposedWrite]]
     var record: CoreRecord
     var diagram: SequenceDiagram?
 
-    /// Prepares a trial.
     package init(
         _ settings: Settings, seed: UInt64, timeline: Timeline? = nil, recordsDiagram: Bool = false
     ) {
@@ -60,13 +58,12 @@ package struct CoreWorld {
         if recordsDiagram { diagram = SequenceDiagram(members: settings.members) }
     }
 
-    /// Runs the trial to its end.
     package mutating func run() -> (trial: Trial, timeline: Timeline?, diagram: SequenceDiagram?) {
         for member in members.indices {
             schedule(member)
             scheduleStall(member)
         }
-        // Any member may be the first to lead; the others follow before anything is measured.
+        // A random member campaigns first; the rest follow it before measurement begins.
         deliver(Int(faultRandom.next(below: UInt64(members.count))), .campaign)
         events.add(at: faultTime(), .fault(.begin))
         startClients()
@@ -116,14 +113,14 @@ package struct CoreWorld {
         }
     }
 
-    /// Whether a member takes an event now; one that stalls takes it when it goes on.
+    /// Returns whether a member handles the event now; for a paused member, defers the event until it resumes.
     private mutating func acceptsEvent(_ member: Int, _ event: CoreEvent) -> Bool {
         guard members[member].isUp else { return false }
         if members[member].isPaused { members[member].deferredEvents.append(event) }
         return !members[member].isPaused
     }
 
-    /// Lets a member that stalled go on, with all that came meanwhile.
+    /// Resumes a paused member and handles its deferred events.
     mutating func resume(_ member: Int) {
         guard members[member].isUp, members[member].isPaused else { return }
         members[member].isPaused = false
@@ -136,7 +133,7 @@ package struct CoreWorld {
 
     // MARK: members
 
-    /// Hands an input to a member, after the ticks that passed before it.
+    /// Steps a member's node with an input, after delivering the ticks that are due.
     mutating func deliver(_ member: Int, _ input: Input) {
         advanceClock(member)
         step(member, input)
@@ -172,9 +169,8 @@ package struct CoreWorld {
         for peer in effects.unresponsive { disconnect(member, from: Int(peer.rawValue) - 1) }
     }
 
-    // MARK: what carries and keeps
+    // MARK: network and disks
 
-    /// Sends a message on the way between two members.
     private mutating func send(_ message: Message) {
         let from = Int(message.from.rawValue) - 1
         let to = Int(message.to.rawValue) - 1
@@ -196,7 +192,7 @@ package struct CoreWorld {
         if reaches[from][to] { events.add(at: time, .message(message)) }
     }
 
-    /// When something that leaves now, and cannot be lost, comes.
+    /// Draws the arrival time of a message that is sent now and retransmitted if lost.
     mutating func arrival(from: Int, to: Int) -> Int {
         let delay = network?.delay(from: from, to: to, now: now, isReliable: true)
         return arrival(from: from, to: to, delay: delay ?? 0)
@@ -208,7 +204,7 @@ package struct CoreWorld {
         return time
     }
 
-    /// Begins to write what waits, if the disk has nothing else to do.
+    /// Starts writing the queued saves if the disk is idle.
     private mutating func write(_ member: Int) {
         guard members[member].disk.begin() else { return }
         let time = now + settings.fsync.draw(&diskRandom) + diskDelays[member]

@@ -14,7 +14,7 @@ struct EventSchedule<Event> {
         }
     }
 
-    /// A heap of plain numbers; what an event does stays in its slot.
+    /// A min-heap of small nodes; the events stay in `slots`, so that sifting does not move them.
     private var heap: [Node] = []
     private var slots: [Event?] = []
     private var free: [Int] = []
@@ -33,10 +33,8 @@ struct EventSchedule<Event> {
         }
     }
 
-    /// When the next one happens.
     var nextTime: Int? { heap.first?.time }
 
-    /// Takes the next one.
     mutating func removeFirst() -> Event? {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty {

@@ -1,5 +1,5 @@
-// DetectorChoice.swift: the failure detector of a series, by name, and how each member's instance is made.
-// Belongs here: the names and their parameters. Never here: a detector's rule.
+// DetectorChoice.swift: selects the failure detector of a series by name, and creates each member's instance.
+// Belongs here: detector names and parameters. Never here: a detector's algorithm.
 
 public import Raft
 
@@ -27,12 +27,12 @@ package struct DetectorChoice: Sendable, Equatable {
     package let name: String
     private let parameter: Parameter?
     private var factory: DetectorFactory?
-    /// Whether the program that runs the lab has defined it.
+    /// Whether the detector was supplied by the program that embeds the lab.
     package private(set) var isCustom = false
 
     private static let builtInNames = ["dynatune", "etcd", "martlet", "phi"]
 
-    /// Reads `phi`, `phi:8` or `etcd:500ms`.
+    /// Parses `phi`, `phi:8` or `etcd:500ms`.
     init(_ word: Substring) throws(LabError) {
         let parts = word.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         name = String(parts[0])
@@ -49,15 +49,15 @@ package struct DetectorChoice: Sendable, Equatable {
         }
     }
 
-    /// Compares what the experiment file says.
+    /// Compares only the name and the parameter.
     package static func == (left: Self, right: Self) -> Bool {
         left.name == right.name && left.parameter == right.parameter
     }
 
-    /// Whether a world has to measure round-trip times for it.
+    /// Whether the world must measure round-trip times for this detector.
     package var usesRoundTrips: Bool { isCustom || name == "dynatune" }
 
-    /// Makes the instance of one member; `resolve` has succeeded before.
+    /// Creates one member's detector; `resolve` must have succeeded.
     package func make(_ configuration: Configuration, tick: Span) -> any FailureDetector {
         guard let factory else { preconditionFailure("detector \(name) was not resolved") }
         let value: Double? =

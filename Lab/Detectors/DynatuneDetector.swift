@@ -1,18 +1,18 @@
 // DynatuneDetector.swift: a tuner of election timeout and heartbeat interval in the style of Dynatune.
-// Belongs here: that rule. Never here: its name in experiments (DetectorChoice.swift).
+// Belongs here: the algorithm. Never here: its name in experiments (DetectorChoice.swift).
 // Source: Shiozaki and Nakamura, "Dynatune: Dynamic Tuning of Raft Election Parameters Using Network Measurement"
 // (arXiv 2507.15154). Here a leader has one heartbeat interval for all followers, the shortest that any needs.
 
 import Glibc
 import Raft
 
-/// Derives the election timeout from round-trip times, and the heartbeat interval from it and the loss rate.
+/// Derives the election timeout from round-trip times, and the heartbeat interval from the timeout and loss rate.
 struct DynatuneDetector: FailureDetector {
     /// The measurements of the link to one member.
     private struct Link {
         let member: MemberID
         var roundTrips = SampleWindow(capacity: 1000)
-        /// 1 for each lost probe, and 0 for each other.
+        /// 1 for each lost probe, 0 for each successful one.
         var losses = SampleWindow(capacity: 1000)
         /// Nil until there are enough samples.
         var tuned: (election: Int, heartbeat: Int)?
@@ -41,7 +41,7 @@ struct DynatuneDetector: FailureDetector {
     mutating func observe(_ event: DetectorEvent) {
         switch event {
         case .roundTrip(let member, let ticks): note(ticks, to: member)
-        // Also after a timeout: a member falls back to the configured values, in case latency has risen.
+        // Fall back to the configured values, also after an election timeout, in case latency has risen.
         case .leaderChanged: links = []
         case .ticksPassed, .leaderHeard, .quorumHeard, .quorumNeverHeard: break
         }
@@ -58,7 +58,7 @@ struct DynatuneDetector: FailureDetector {
             )
             let timeout = max(1, Int((mean + safetyFactor * deviation).rounded(.up)))
             let count = Self.heartbeatsPerTimeout(lossRate: links[index].losses.mean)
-            // One tick more, because members' ticks are not aligned.
+            // Add one tick, because members' ticks are not aligned.
             links[index].tuned = (timeout + 1, max(1, timeout / count))
         }
     }

@@ -1,11 +1,11 @@
 // PhiAccrualDetector.swift: the phi accrual failure detector, as a Raft election timeout.
-// Belongs here: that rule. Never here: its name in experiments (DetectorChoice.swift).
+// Belongs here: the algorithm. Never here: its name in experiments (DetectorChoice.swift).
 // Source: Hayashibara, Défago, Yared and Katayama, "The φ Accrual Failure Detector" (SRDS 2004).
 
 import Glibc
 import Raft
 
-/// Campaigns when the present heartbeat gap has become improbable, by a normal distribution of recent gaps.
+/// Times out when the current heartbeat gap becomes improbable under a normal distribution fitted to recent gaps.
 ///
 /// The paper's phi is `-log10` of the probability of a longer gap, so a threshold on it is a timeout of the mean plus a
 /// fixed number of standard deviations. The paper has no elections: the jitter of half a timeout is ours.
@@ -15,7 +15,7 @@ struct PhiAccrualDetector: FailureDetector {
     private var gaps = SampleWindow(capacity: 1000)
 
     private static let samplesMin = 10
-    /// Gaps are counted in whole ticks, so equal gaps do not prove a deviation of zero.
+    /// A floor on the standard deviation; gaps are rounded to ticks, so equal gaps do not prove zero variance.
     private static let deviationMin = 1.0
 
     init(_ configuration: Configuration, threshold: Double) {
@@ -23,7 +23,7 @@ struct PhiAccrualDetector: FailureDetector {
         deviations = Self.deviations(forPhi: threshold)
     }
 
-    /// How many standard deviations above the mean a gap has this phi.
+    /// Returns the number of standard deviations above the mean at which a gap reaches `phi`.
     static func deviations(forPhi phi: Double) -> Double {
         var (low, high) = (0.0, 30.0)
         for _ in 0..<50 {

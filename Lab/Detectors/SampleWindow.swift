@@ -1,5 +1,5 @@
 // SampleWindow.swift: the mean and the standard deviation of recent samples.
-// Belongs here: the sliding window. Never here: what a detector makes of it.
+// Belongs here: the sliding window. Never here: how a detector uses it.
 
 /// The newest samples, up to a fixed number.
 struct SampleWindow: Sendable {

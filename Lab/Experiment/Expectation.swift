@@ -1,5 +1,5 @@
-// Expectation.swift: a published value, and how near a trial's figures have to come.
-// Belongs here: the line `expect`, and judging by it. Never here: figures (Statistics.swift).
+// Expectation.swift: an expected result, such as a published value, and the tolerance around it.
+// Belongs here: parsing and evaluating `expect` lines. Never here: computing statistics (Statistics.swift).
 //
 //   expect timeout=150ms+5ms led median 287ms within 20%
 //   expect led p99.9 under 1500ms
@@ -7,50 +7,42 @@
 //   expect write median as world=core within 10%
 //   expect splits share as formula within 20%
 
-/// What a figure should be.
+/// An assertion about a statistic of a series.
 package struct Expectation: Sendable, Equatable {
-    /// What a figure is of.
+    /// The quantity that is measured.
     package enum Subject: Sendable, Equatable {
-        /// A column of all trials.
         case column(Column)
-        /// The trials that ended so.
+        /// The share of trials with this outcome.
         case outcome(Outcome)
     }
 
-    /// What it is held against.
+    /// The reference that the statistic is compared with.
     package enum Value: Sendable, Equatable {
         /// A value in the column's unit.
         case number(Int)
-        /// The figure of another series, which differs from this one in these sweeps.
+        /// The same statistic of the series that differs from this one only in these labels.
         case series([Label])
-        /// What the formula gives, where there is one.
+        /// The prediction of `ClosedForm`, where one applies.
         case formula
     }
 
-    /// How it is held against that.
     package enum Rule: Sendable, Equatable {
-        /// It only stands beside it.
+        /// The reference is only printed beside the result.
         case informational
-        /// It differs by so many percent at most.
+        /// The maximum difference, in percent of the reference.
         case within(Double)
-        /// It is less.
         case under
-        /// It is more.
         case over
     }
 
-    /// The series that it is about: those with all these labels.
+    /// The expectation applies to every series that has all these labels.
     package var labels: [Label]
-    /// What the figure is of.
     package var subject: Subject
-    /// Which figure.
     package var statistic: Statistic
-    /// What it is held against.
     package var value: Value
-    /// How.
     package var rule: Rule
 
-    /// Reads what follows `expect`.
+    /// Parses the words after `expect`.
     package init(_ words: [Substring]) throws(LabError) {
         var rest = words[...]
         labels = try Label.read(&rest)
@@ -120,10 +112,9 @@ package struct Expectation: Sendable, Equatable {
         return column.unit
     }
 
-    /// What the figure counts in.
     package var unit: Column.Unit { Self.unit(subject, statistic) }
 
-    /// The figure in these trials.
+    /// Computes the statistic over `trials`.
     package func measure(_ trials: [Trial]) -> Int? {
         switch subject {
         case .column(let column): return Sample(trials, column).compute(statistic)
@@ -133,7 +124,7 @@ package struct Expectation: Sendable, Equatable {
         }
     }
 
-    /// Whether a figure is as expected; an endless one is above everything.
+    /// Whether the measured value satisfies the rule; nil counts as infinity.
     package func isMet(_ measured: Int?, by expected: Int?) -> Bool {
         switch rule {
         case .informational: return true
@@ -150,30 +141,27 @@ package struct Expectation: Sendable, Equatable {
     }
 }
 
-/// A sweep and one of its values, as series are named by.
+/// The name of a sweep and one of its values; a series is identified by its labels.
 package struct Label: Sendable, Hashable, CustomStringConvertible {
-    /// The sweep.
     package var name: String
     /// The value, its words joined by `_`.
     package var value: String
 
-    /// Makes one.
     package init(name: String, value: String) {
         self.name = name
         self.value = value
     }
 
-    /// Reads `timeout=150ms+5ms`; nil if there is no `=`.
+    /// Parses `timeout=150ms+5ms`; nil if there is no `=`.
     package init?(_ text: some StringProtocol) {
         guard let index = text.firstIndex(of: "=") else { return nil }
         self.init(
             name: String(text[..<index]), value: String(text[text.index(after: index)...]))
     }
 
-    /// `timeout=150ms+5ms`.
     package var description: String { "\(name)=\(value)" }
 
-    /// Takes all labels from the beginning of a line.
+    /// Removes and returns the leading labels of `words`.
     static func read(_ words: inout ArraySlice<Substring>) throws(LabError) -> [Label] {
         var labels: [Label] = []
         while let word = words.first, let label = Label(word) {

@@ -1,21 +1,18 @@
-// Experiment.swift: an experiment: series of trials, and what is known of them.
+// Experiment.swift: an experiment, consisting of series of trials and expectations about their results.
 // Belongs here: the model. Never here: its text (ExperimentParser.swift), running it (Command/).
 
-/// An experiment.
 package struct Experiment: Sendable {
-    /// The name of its file without the ending.
+    /// The file name without `.txt`.
     package var name: String
     /// The sweeps, in the order of the file; each has a column in trials.csv.
     package var sweeps: [String] = []
-    /// What the trials are divided into.
     package var series: [Series] = []
     /// Trials in each series unless the command line says otherwise.
     package var trials = 100
-    /// The columns of which figures are printed.
+    /// The columns whose statistics the summary prints.
     package var shownColumns: [Column] = []
-    /// What figures should be.
     package var expectations: [Expectation] = []
-    /// How long a slice of the timeline is; nil if none is wanted.
+    /// The bucket width of the timeline; nil for no timeline.
     package var slice: Span?
 
     /// Whether failover time is plotted against false elections.
@@ -29,7 +26,7 @@ package struct Experiment: Sendable {
 
     /// Finds the detectors and reads the traces that the series name.
     ///
-    /// - Parameter readTrace: is called once for each file.
+    /// - Parameter readTrace: called once for each file.
     mutating func resolve(
         detectors: [String: DetectorFactory] = [:],
         readTrace: (_ path: String) throws(LabError) -> LatencyTrace
@@ -44,7 +41,7 @@ package struct Experiment: Sendable {
         }
     }
 
-    /// The series that have all these labels.
+    /// Returns the indexes of the series that have all these labels.
     package func series(with labels: [Label]) -> [Int] {
         let wanted = Set(labels.map(\.canonical))
         return series.indices.filter { index in
@@ -52,7 +49,7 @@ package struct Experiment: Sendable {
         }
     }
 
-    /// The series that another one is compared with: the same but for these labels.
+    /// Returns the index of the series that matches series `index` except for having `labels`.
     package func counterpart(of index: Int, with labels: [Label]) -> Int? {
         let changed: [Label] = labels.map(\.canonical)
         let own: [Label] = series[index].labels.map(\.canonical)
@@ -65,12 +62,11 @@ package struct Experiment: Sendable {
 
 /// Trials under the same settings.
 package struct Series: Sendable {
-    /// What tells it from the others: a value of each sweep.
+    /// One value for each sweep.
     package var labels: [Label]
-    /// Its settings.
     package var settings: Settings
 
-    /// Its labels as text; `all` if there are no sweeps.
+    /// The labels as text; `all` if there are no sweeps.
     package var name: String {
         labels.isEmpty ? "all" : labels.map(\.description).joined(separator: " ")
     }

@@ -1,13 +1,12 @@
-// ExperimentParser.swift: the text of an experiment.
+// ExperimentParser.swift: parses experiment files.
 // Belongs here: lines and sweeps. Never here: what single settings mean (Settings.swift).
 //
 //   timeout 150ms+5ms               a setting
 //   sweep timeout 150ms+0ms 150ms+5ms     a series for each value; several sweeps are multiplied
 //   sweep fault kill leader | stop 5s leader    values of several words
 //   case etcd: tick 100ms; clients 3      a series under a name; all cases are one sweep
-//   # a remark
+//   # a comment
 
-/// Reads experiments.
 package struct ExperimentParser {
     private struct Sweep {
         var name: String
@@ -22,19 +21,19 @@ package struct ExperimentParser {
     private let file: String
     private var line = 0
 
-    /// Series that a file may have: more would not fit on a screen, nor into a day.
+    /// Limits the series per file, because more could not be read or run in reasonable time.
     private static let seriesMax = 10_000
 
     private init(file: String) {
         self.file = file
         let name = file.split(separator: "/").last ?? ""
-        // It stands in tables with commas between the columns.
+        // The name is written to CSV files, so it must not contain commas.
         experiment = Experiment(
             name: String(
                 (name.hasSuffix(".txt") ? name.dropLast(4) : name).map { $0 == "," ? "_" : $0 }))
     }
 
-    /// Reads a file's text; errors name its line.
+    /// Parses the text of an experiment file; errors include the line number.
     package static func parse(_ text: String, file: String) throws(LabError) -> Experiment {
         var parser = ExperimentParser(file: file)
         for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
@@ -205,7 +204,7 @@ package struct ExperimentParser {
         return experiment
     }
 
-    /// What is expected of, or else what every world can tell.
+    /// The columns that expectations refer to, or else `led`, which every world measures.
     private var defaultColumns: [Column] {
         var columns: [Column] = []
         for case .column(let column) in experiment.expectations.map(\.subject)

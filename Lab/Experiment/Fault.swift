@@ -1,5 +1,5 @@
-// Fault.swift: what happens to a cluster in the middle of a trial.
-// Belongs here: the faults and their text. Never here: how a world brings them about (Core/, Processes/).
+// Fault.swift: the fault that is injected into a cluster during a trial.
+// Belongs here: the faults and their syntax. Never here: how a world injects them (Core/, Processes/).
 //
 //   fault kill leader after heartbeat
 //   fault stop 5s leader
@@ -9,73 +9,66 @@
 
 import Raft
 
-/// One fault at one moment.
 package struct Fault: Hashable, Sendable {
-    /// What goes wrong.
     package enum Kind: Hashable, Sendable {
-        /// Nothing: to see how the cluster is without a fault.
+        /// No fault, for a baseline.
         case none
-        /// The process ends, and the system closes its connections.
+        /// The process is killed, and the kernel closes its connections.
         case kill
-        /// The machine is gone at once, without a word to anybody.
+        /// The host fails without closing its connections.
         case power
-        /// The process stalls, and goes on after a while.
+        /// The process is paused for the fault's duration.
         case stop
-        /// Nothing gets in or out.
+        /// The member is partitioned in both directions.
         case cut
-        /// Nothing gets in.
+        /// All inbound messages are dropped.
         case deaf
-        /// Nothing gets out.
+        /// All outbound messages are dropped.
         case mute
-        /// Each write to the disk takes so much longer.
+        /// Each disk write is delayed by this duration.
         case disk(Span)
-        /// The leader is asked to hand over.
+        /// Leadership is transferred to a follower.
         case move
-        /// One member after the other is stopped as an upgrade does it, and starts again.
+        /// A rolling restart of all members, as in an upgrade.
         case restarts
-        /// A machine is lost with its disk, and whoever runs the cluster puts a new member in its place.
+        /// A host is lost with its disk, and an operator replaces it with a new member.
         case replace
-        /// Only these ways are left: row by row whom each member reaches, the leader being the first.
+        /// Only these links keep working; rows are senders, columns are receivers, and the leader comes first.
         case links([[Bool]])
-        /// Ways drawn by the trial's seed, of which the best connected member has both ways with so many others.
+        /// Random links, such that the best-connected member has exactly this many bidirectional links.
         case hub(Int)
     }
 
-    /// Whom it hits.
     package enum Target: String, Hashable, Sendable {
-        /// The leader.
         case leader
-        /// A follower, drawn by chance.
+        /// A random follower.
         case follower
         /// The leader and a follower, both at once.
         case both
     }
 
-    /// When it happens.
+    /// When the fault occurs relative to the leader's heartbeats.
     package enum Timing: Hashable, Sendable {
-        /// At any moment between two heartbeats.
+        /// At a random time, independent of heartbeats.
         case random
-        /// Heartbeats to all leave at one moment, and then it happens at any moment until the next.
+        /// At a random time between a round of heartbeats to all followers and the next round.
         case afterHeartbeat
-        /// Heartbeats to all leave at one moment, and it happens at once.
+        /// Immediately after a round of heartbeats is sent.
         case atHeartbeat
     }
 
-    /// What goes wrong.
     package var kind = Kind.kill
-    /// Whom it hits.
     package var target = Target.leader
-    /// When.
     package var timing = Timing.random
-    /// How long it lasts; nil if it lasts.
+    /// Nil if the fault is permanent.
     package var duration: Span?
-    /// The words that it was written in, joined by `_`.
+    /// The fault as written in the experiment, with its words joined by `_`.
     package var text = "kill_leader"
 
-    /// A leader that is killed at any moment.
+    /// Creates the default fault, which kills the leader at a random time.
     package init() {}
 
-    /// Reads what follows `fault`.
+    /// Parses the words after `fault`.
     package init(_ words: [Substring]) throws(LabError) {
         text = words.joined(separator: "_")
         var rest = words[...]
@@ -169,7 +162,7 @@ package struct Fault: Hashable, Sendable {
         return rows
     }
 
-    /// The same with ways of this trial in place of a hub: any graph that has one is as likely as the others.
+    /// Replaces a `hub` fault with a link matrix drawn uniformly from those that satisfy it.
     func resolvingHub(members: Int, seed: UInt64) -> Fault {
         guard case .hub(let others) = kind else { return self }
         var random = SeededGenerator(seed: seed)
@@ -185,14 +178,12 @@ package struct Fault: Hashable, Sendable {
         return fault
     }
 
-    /// With how many others the best connected member has both ways.
+    /// Returns the number of bidirectional links of the best-connected member.
     private static func hub(of rows: [[Bool]]) -> Int {
         rows.indices.map { one in rows.indices.count { rows[one][$0] && rows[$0][one] } }.max() ?? 0
     }
 
-    /// All directed graphs of so many members, each as the text of a fault.
-    ///
-    /// Those whose members only change places are there as well: the leader's place matters.
+    /// Returns all directed graphs on `members` nodes as fault text, including isomorphic ones, since node 1 leads.
     package static func allLinkMatrices(members: Int, keyword: String = "links") -> [String] {
         let pairs = members * (members - 1)
         return (0..<1 << pairs).map { number in

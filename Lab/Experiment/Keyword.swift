@@ -37,7 +37,7 @@ enum Keyword {
 }
 
 extension Label {
-    /// The label in the documented spelling, which is the one that labels are compared in.
+    /// The label in the documented spelling, used for comparisons.
     var canonical: Label {
         guard name == "fault" else {
             return Label(name: String(Keyword.setting(name[...])), value: value)

@@ -1,11 +1,9 @@
-// LabError.swift: what is wrong with an experiment, a file or the command line.
-// Belongs here: the error. Never here: who finds it.
+// LabError.swift: the error for an invalid experiment, file or command line.
+// Belongs here: the error type. Never here: validation.
 
-/// What is wrong, in words for who wrote it.
+/// An error with a message for the user.
 package struct LabError: Error, CustomStringConvertible, Equatable {
-    /// The words.
     package let description: String
 
-    /// Makes an error.
     package init(_ description: String) { self.description = description }
 }

@@ -1,9 +1,9 @@
-// Settings.swift: all that is fixed for one series of trials, and the words that set it.
+// Settings.swift: the parameters of one series of trials, and their syntax.
 // Belongs here: the settings, their defaults and bounds. Never here: sweeps (ExperimentParser.swift).
 
-/// What runs the trials.
+/// The environment in which trials run.
 package enum WorldKind: String, Sendable, CaseIterable {
-    /// The consensus core alone, under virtual time.
+    /// Only the Raft nodes, under virtual time.
     case core
     /// Whole members, under virtual time.
     case server
@@ -11,61 +11,53 @@ package enum WorldKind: String, Sendable, CaseIterable {
     case processes
 }
 
-/// One series of trials: a cluster, its surroundings and what goes wrong.
+/// The cluster, environment and fault of one series of trials.
 package struct Settings: Sendable, Equatable {
-    /// What runs the trials.
     package var world = WorldKind.core
-    /// How many members vote.
+    /// The number of voting members.
     package var members = 3
-    /// How long a message takes from one member to another, the disk apart.
+    /// The one-way network latency between members.
     package var latency = SpanRange(Span(microseconds: 45), Span(microseconds: 55))
-    /// How long a save takes until it lasts.
+    /// The time to make a save durable.
     package var fsync = SpanRange(Span(microseconds: 900), Span(microseconds: 1100))
-    /// What members count time in.
+    /// The duration of a Raft tick.
     package var tick = Span.milliseconds(25)
-    /// The time between two heartbeats.
     package var heartbeat = Heartbeat.span(.milliseconds(100))
-    /// The least time without a leader before a member campaigns.
+    /// The minimum election timeout.
     package var timeout = Span.milliseconds(1000)
-    /// How much longer it may be by chance.
+    /// The maximum random addition to the election timeout.
     package var jitter = Span.milliseconds(1000)
-    /// How long a leader, or its quorum, is silent before it is suspected; nil to wait for the timeout.
+    /// The fast-failover threshold for suspecting an unresponsive leader or quorum; nil to wait for the timeout.
     package var detection: Span?
-    /// A failure detector that replaces those rules.
+    /// A failure detector that replaces the built-in timeouts.
     package var detector: DetectorChoice?
-    /// How the network and the processes misbehave throughout.
     package var conditions = Conditions()
-    /// How long the cluster runs before the fault, beyond what it needs to settle; its elections are false ones.
+    /// Extra time before the fault, after the cluster has settled; elections during it count as spurious.
     package var warmup = Span.zero
-    /// Members ask whether they could win before they campaign.
     package var preVote = true
-    /// A leader that hears from no quorum steps down.
     package var checkQuorum = true
-    /// Followers have logs of different lengths when the fault comes.
+    /// Whether followers have logs of different lengths at the time of the fault.
     package var logsDiffer = false
-    /// What goes wrong.
     package var fault = Fault()
-    /// How many clients write, and as many read.
+    /// The number of writers, and also the number of readers.
     package var clients = 0
-    /// The leader answers reads alone as long as it leads, without asking a quorum.
+    /// Whether the leader serves reads locally, without confirming its leadership with a quorum.
     package var readsByLease = false
-    /// The least time from the beginning of one request of a client to that of its next.
+    /// The minimum time between the starts of a client's consecutive requests.
     package var requestInterval = Span.milliseconds(5)
-    /// How long the cluster is watched after the fault.
+    /// How long the trial continues after the fault.
     package var length = Span.seconds(10)
 
-    /// The time between two heartbeats.
+    /// The heartbeat interval, absolute or relative.
     package enum Heartbeat: Sendable, Equatable {
-        /// This long.
         case span(Span)
-        /// So many percent of the least timeout.
+        /// A percentage of the minimum election timeout.
         case percent(Double)
     }
 
-    /// Settings as they are without a word.
     package init() {}
 
-    /// The time between two heartbeats.
+    /// The heartbeat interval as a duration.
     package var heartbeatSpan: Span {
         switch heartbeat {
         case .span(let span): span
@@ -74,7 +66,7 @@ package struct Settings: Sendable, Equatable {
         }
     }
 
-    /// Refuses what whole members have no setting for.
+    /// Throws for settings that the full server cannot be configured with.
     package func checkSupportedByServer() throws(LabError) {
         let defaultDetection = max(
             .milliseconds(250), Span(microseconds: heartbeatSpan.microseconds * 5 / 2))
@@ -88,7 +80,7 @@ package struct Settings: Sendable, Equatable {
         }
     }
 
-    /// The words that set something, in the order in which errors list them.
+    /// The names of all settings, in the order in which error messages list them.
     package static let names =
         [
             "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
@@ -97,7 +89,7 @@ package struct Settings: Sendable, Equatable {
             "warmup",
         ] + Conditions.names
 
-    /// Sets what a line names.
+    /// Applies one setting of an experiment file.
     package mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
         switch Keyword.setting(name) {
         case "latency": latency = try SpanRange(words)
@@ -140,7 +132,7 @@ package struct Settings: Sendable, Equatable {
         }
     }
 
-    /// `150ms+5ms`: from 150 to 155 ms.
+    /// Parses a timeout such as `150ms+5ms`, which means 150 to 155 ms.
     private mutating func setTimeout(_ word: Substring) throws(LabError) {
         let parts = word.split(separator: "+", omittingEmptySubsequences: false)
         guard parts.count == 2 else {
@@ -172,7 +164,7 @@ package struct Settings: Sendable, Equatable {
         return number
     }
 
-    /// Refuses what contradicts itself.
+    /// Throws if the settings are inconsistent.
     package func check() throws(LabError) {
         guard tick > .zero else { throw LabError("\"tick\" must be greater than 0") }
         guard heartbeatSpan >= tick else {

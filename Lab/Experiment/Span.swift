@@ -1,33 +1,28 @@
-// Span.swift: lengths of time, fixed and drawn, as experiment files write them.
-// Belongs here: reading and writing them. Never here: what they are for (Settings.swift).
+// Span.swift: fixed and random durations in experiment files.
+// Belongs here: parsing, formatting and sampling them. Never here: what they configure (Settings.swift).
 
 package import Raft
 
-/// A length of time in whole microseconds.
+/// A duration in whole microseconds.
 package struct Span: Hashable, Comparable, Sendable {
-    /// Its microseconds.
     package var microseconds: Int
 
-    /// Makes one of so many microseconds.
     package init(microseconds: Int) { self.microseconds = microseconds }
 
-    /// No time at all.
     package static let zero = Span(microseconds: 0)
 
-    /// So many milliseconds.
     package static func milliseconds(_ count: Int) -> Span { Span(microseconds: count * 1000) }
 
-    /// So many seconds.
     package static func seconds(_ count: Int) -> Span { Span(microseconds: count * 1_000_000) }
 
     private static let units: [(name: String, microseconds: Int)] = [
         ("us", 1), ("ms", 1000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000),
     ]
 
-    /// A day: longer than any trial, and short enough for every sum.
+    /// One day, which exceeds any trial and keeps sums from overflowing.
     private static let microsecondsMax = 86_400_000_000.0
 
-    /// Reads `150ms`, `1.5s` or `0`.
+    /// Parses `150ms`, `1.5s` or `0`.
     package init(_ text: some StringProtocol) throws(LabError) {
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
         let unit = text[digits.endIndex...]
@@ -46,26 +41,22 @@ package struct Span: Hashable, Comparable, Sendable {
         self.init(microseconds: Int(microseconds))
     }
 
-    /// Whether the left one is shorter.
     package static func < (left: Span, right: Span) -> Bool {
         left.microseconds < right.microseconds
     }
 }
 
-/// A length of time that differs from one time to the next, each between two bounds being equally likely.
+/// A duration that is uniformly distributed between two bounds.
 package struct SpanRange: Hashable, Sendable {
-    /// The shortest.
     package var minimum: Span
-    /// The longest.
     package var maximum: Span
 
-    /// Makes one of its bounds.
     package init(_ minimum: Span, _ maximum: Span) {
         self.minimum = minimum
         self.maximum = maximum
     }
 
-    /// Reads `2ms`, `2ms spread=10%` or `30ms..40ms`.
+    /// Parses `2ms`, `2ms spread=10%` or `30ms..40ms`.
     package init(_ words: [Substring]) throws(LabError) {
         guard let first = words.first else { throw LabError("a duration is missing") }
         if let dots = first.firstRange(of: "..") {
@@ -91,10 +82,9 @@ package struct SpanRange: Hashable, Sendable {
             Span(microseconds: middle.microseconds + half))
     }
 
-    /// The one between both bounds.
     package var mean: Span { Span(microseconds: (minimum.microseconds + maximum.microseconds) / 2) }
 
-    /// Draws one, in microseconds.
+    /// Draws a duration, in microseconds.
     package func draw(_ random: inout SeededGenerator) -> Int {
         let width = maximum.microseconds - minimum.microseconds
         guard width > 0 else { return minimum.microseconds }
@@ -102,9 +92,8 @@ package struct SpanRange: Hashable, Sendable {
     }
 }
 
-/// Parts of a hundred.
 package enum Percent {
-    /// Reads `10%`.
+    /// Parses `10%` as 10.
     package static func read(_ text: some StringProtocol) throws(LabError) -> Double {
         guard text.hasSuffix("%"), let number = Double(String(text.dropLast())), number >= 0,
             number.isFinite
@@ -114,7 +103,7 @@ package enum Percent {
 }
 
 extension Span: CustomStringConvertible {
-    /// The time in the largest unit that leaves no fraction.
+    /// The duration in the largest unit that leaves no fraction.
     package var description: String {
         guard microseconds != 0 else { return "0" }
         let unit = Self.units.last { microseconds % $0.microseconds == 0 } ?? Self.units[0]

@@ -1,7 +1,7 @@
-// ClientLog.swift: what clients were answered, and what that says of a trial.
-// Belongs here: the columns that clients see; the same in all worlds. Never here: how clients ask (worlds).
+// ClientLog.swift: records client responses and derives a trial's client-side metrics.
+// Belongs here: those metrics, for all worlds. Never here: sending requests (the worlds).
 
-/// The answers that the clients of one trial got.
+/// The responses that the clients of one trial received.
 package struct ClientLog: Sendable {
     private struct Response {
         var client: Int
@@ -12,21 +12,20 @@ package struct ClientLog: Sendable {
 
     private var responses: [Response] = []
 
-    /// Makes one without answers.
     package init() {}
 
-    /// Notes that a request was answered.
+    /// Records a response.
     ///
     /// - Parameters:
-    ///   - client: the client's number; those of different kinds have different ones.
+    ///   - client: the client's number, unique across all kinds.
     ///   - kind: `write`, `read`, `watch` or `keepalive`.
-    ///   - began: when it was asked, in microseconds of the world's clock.
-    ///   - ended: when the answer came.
+    ///   - began: when the request was sent, in microseconds of the world's clock.
+    ///   - ended: when the response arrived.
     package mutating func note(client: Int, _ kind: Column, began: Int, ended: Int) {
         responses.append(Response(client: client, kind: kind, began: began, ended: ended))
     }
 
-    /// Fills in what clients have seen of a fault at a time, up to the end of the trial.
+    /// Fills in the client-side columns and the timeline for the `length` microseconds after the time `fault`.
     package func fill(
         _ trial: inout Trial, fault: Int, length: Int, writers: Range<Int>,
         timeline: inout Timeline?
@@ -52,8 +51,7 @@ package struct ClientLog: Sendable {
         trial[.unwritable] = unwritable * 100_000 / (length * writers.count)
     }
 
-    /// The longest time without an answer after the fault, and the sum of those that are more than twice as long as
-    /// any before it.
+    /// Returns the longest gap between responses after the fault, and the total of gaps over twice the earlier maximum.
     private func gaps(of client: Int, fault: Int, end: Int) -> (longest: Int, unwritable: Int) {
         var last: Int?
         var baselineGap = 0

@@ -1,24 +1,25 @@
-// ClosedForm.swift: what arithmetic says of a leader that dies, to hold trials against.
-// Belongs here: the formula, and for which settings there is one. Never here: trials.
+// ClosedForm.swift: an analytical model of leader failover, to validate trials against.
+// Belongs here: the model, and the settings to which it applies. Never here: trials.
 // Source: thesis §9.3 for split votes; the rest follows from the same model, which Documentation/Lab.md describes.
 
-/// How long it takes to replace a leader, computed.
+/// The predicted distribution of the time to replace a failed leader.
 ///
-/// All followers heard from it at the same moment, draw their timeouts from the same range, and have the same log.
+/// The model assumes that all followers got the last heartbeat at the same time, draw their timeouts from the same
+/// range, and have the same log.
 package struct ClosedForm: Sendable {
-    /// The probability that nobody wins an election.
+    /// The probability of a split vote.
     package let splitShare: Double
-    /// The probability that each thousandth of a longest wait is the one in which it happens.
+    /// The probability distributions of the `noticed` and `led` times, in buckets of width `step`.
     private let noticed: [Double]
     private let led: [Double]
-    /// Milliseconds of one step.
+    /// The bucket width, in milliseconds.
     private let step: Double
 
     private static let steps = 4000
-    /// Elections in a row without a winner; more are as good as impossible where the formula holds.
+    /// The maximum number of consecutive split votes modeled; more are negligibly likely where the model applies.
     private static let roundsMax = 12
 
-    /// Nil for settings that the model does not fit.
+    /// Returns nil for settings to which the model does not apply.
     package init?(_ settings: Settings) {
         let isLeaderDown = settings.fault.kind == .kill || settings.fault.kind == .power
         let hasDisconnectHint = settings.fault.kind == .kill && settings.preVote
@@ -47,7 +48,7 @@ package struct ClosedForm: Sendable {
         noticed = zip(won, split).map { $0 + $1 }
         var sum = won
         for _ in 0..<Self.roundsMax {
-            // Those that campaign begin their next timeouts then: half the time of a message later, about.
+            // Candidates restart their timers about half a one-way latency later.
             split = Self.shifted(split, by: latency / 2 / step)
             won = Self.sum(split, first.won)
             split = Self.sum(split, first.split)
@@ -61,7 +62,7 @@ package struct ClosedForm: Sendable {
 
     private static func milliseconds(_ span: Span) -> Double { Double(span.microseconds) / 1000 }
 
-    /// The probability that so many campaign before they hear of the first that too few are left to elect it.
+    /// The probability that so many followers campaign before hearing from the first that it cannot get a quorum.
     private static func splitShare(_ followers: Int, _ votes: Int, _ share: Double) -> Double {
         var result = 0.0
         for late in (followers - votes)...followers {
@@ -75,8 +76,7 @@ package struct ClosedForm: Sendable {
         return result
     }
 
-    /// When the first of several timeouts is over: the shares of elections that are won, and of those that are split
-    /// since too many others campaign within the time of a message.
+    /// Returns the distribution of the earliest of `count` timeouts, divided into won elections and split votes.
     private static func firstTimeout(
         _ count: Int, _ votes: Int, latency: Double, timeoutMin: Double, range: Double, step: Double
     ) -> (won: [Double], split: [Double]) {
@@ -100,7 +100,7 @@ package struct ClosedForm: Sendable {
         return (won, split)
     }
 
-    /// The same, if up to so many steps of it had passed before.
+    /// Moves a distribution earlier by a uniform 0 to `steps` buckets, the time since the last heartbeat.
     private static func aged(_ values: [Double], by steps: Int) -> [Double] {
         guard steps > 0 else { return values }
         var result = values
@@ -118,7 +118,7 @@ package struct ClosedForm: Sendable {
         return values.indices.map { $0 >= whole ? values[$0 - whole] : 0 }
     }
 
-    /// The sum of two times.
+    /// Returns the distribution of the sum of two independent times (their convolution).
     private static func sum(_ left: [Double], _ right: [Double]) -> [Double] {
         var result = [Double](repeating: 0, count: left.count)
         let others = right.indices.filter { right[$0] > 0 }
@@ -138,7 +138,7 @@ package struct ClosedForm: Sendable {
         }
     }
 
-    /// A figure of a column, as that of a sample; nil if the formula has none.
+    /// Predicts a statistic of a column, in the units of `Sample.compute`; nil if the model does not cover it.
     package func predict(_ column: Column, _ statistic: Statistic) -> Int? {
         if column == .splits, statistic == .share {
             return Int((splitShare * 100_000).rounded())
@@ -159,7 +159,7 @@ package struct ClosedForm: Sendable {
         return nil
     }
 
-    /// The share of trials in which it has happened by each time: points of a curve, the times in microseconds.
+    /// The cumulative distribution of a column, with times in microseconds.
     package func curve(_ column: Column) -> [(time: Int, share: Double)] {
         guard let shares = shares(column) else { return [] }
         var sum = 0.0

@@ -3,69 +3,67 @@
 
 /// How a trial ended.
 package enum Outcome: String, Sendable, CaseIterable {
-    /// Another member leads, and the cluster takes writes.
+    /// Another member leads, and the cluster accepts writes.
     case moved
-    /// The same member leads in the same term, and the cluster takes writes.
+    /// The same member leads in the same term, and the cluster accepts writes.
     case kept
-    /// Terms still begin at the end: whoever leads does not stay.
+    /// Leadership changed repeatedly, and was still changing in the last quarter of the trial.
     case unstable
-    /// Nobody can write at the end.
+    /// The cluster accepts no writes at the end of the trial.
     case never
 }
 
-/// What is measured in each trial.
+/// A per-trial metric; times are measured from the fault.
 package enum Column: String, Sendable, CaseIterable {
-    /// Until a member campaigns, or the leader steps down.
+    /// Time until a member campaigns or the leader steps down.
     case noticed
-    /// Until another member leads.
+    /// Time until a leader is elected in a later term.
     case led
-    /// Until that leader has committed an entry of its own.
+    /// Time until the new leader commits an entry of its own term.
     case committed
-    /// Until a client's write, begun after the fault, is answered.
+    /// Time until the first write that began after the fault completes.
     case write
-    /// The same of a linearizable read.
+    /// Time until the first linearizable read that began after the fault completes.
     case read
-    /// Until a watch tells of a write begun after the fault.
+    /// Time until a watch delivers a write that began after the fault.
     case watch
-    /// Until a lease is kept alive by a request begun after the fault.
+    /// Time until the first lease keepalive that began after the fault completes.
     case keepalive
-    /// The longest time that any client was without an answer to a write.
+    /// The longest gap between write responses that any client saw.
     case gap
-    /// The share of the time after the fault in which clients waited longer than ever before it.
+    /// The share of time after the fault that writers spent in gaps over twice their longest gap before it.
     case unwritable
-    /// Until the last change of who leads, or the last try.
+    /// Time until the last change of leadership.
     case settled
     /// Terms begun after the fault.
     case terms
-    /// Times that a member campaigned, pre-votes apart.
+    /// The number of campaigns, excluding pre-votes.
     case candidacies
-    /// Terms of these that nobody came to lead.
+    /// Terms begun after the fault that elected no leader.
     case splits
     /// Terms begun during the warm-up, when the leader was alive.
     case spurious
     /// Heartbeats sent during the warm-up.
     case heartbeats
 
-    /// What a column counts in.
     package enum Unit: Sendable {
         /// Microseconds, written as milliseconds.
         case time
         /// Thousandths of a percent, written as percent.
         case share
-        /// Pieces.
         case count
 
-        /// A value as text, with so many digits behind the point.
+        /// Formats a value with `digits` decimal places.
         package func text(_ value: Int, digits: Int = 3) -> String {
             self == .count ? String(value) : Decimal.text(thousandths: value, digits: digits)
         }
 
-        /// The value that a text has; nil if it has none.
+        /// Parses a value; nil if the text is invalid.
         package func value(_ text: some StringProtocol) -> Int? {
             self == .count ? Int(text) : Decimal.thousandths(text)
         }
 
-        /// What stands behind a value where people read it.
+        /// The unit symbol for human-readable output.
         package var suffix: String {
             switch self {
             case .time: " ms"
@@ -75,7 +73,6 @@ package enum Column: String, Sendable, CaseIterable {
         }
     }
 
-    /// What it counts in.
     package var unit: Unit {
         switch self {
         case .unwritable: .share
@@ -85,9 +82,9 @@ package enum Column: String, Sendable, CaseIterable {
     }
 }
 
-/// Numbers as text, the same on every machine.
+/// Locale-independent formatting and parsing of fixed-point numbers.
 package enum Decimal {
-    /// A number of thousandths with so many digits behind the point, 3 at most.
+    /// Formats a count of thousandths with `digits` decimal places, at most 3.
     package static func text(thousandths: Int, digits: Int = 3) -> String {
         let scale = [1000, 100, 10, 1][digits]
         let rounded = (abs(thousandths) + scale / 2) / scale
@@ -99,7 +96,7 @@ package enum Decimal {
             + String(repeating: "0", count: digits - fraction.count) + fraction
     }
 
-    /// The thousandths that a text names; nil if it is no number.
+    /// Parses a decimal number into thousandths; nil if the text is invalid.
     package static func thousandths(_ text: some StringProtocol) -> Int? {
         guard let number = Double(String(text)), abs(number) < 1e15 else { return nil }
         return Int((number * 1000).rounded())

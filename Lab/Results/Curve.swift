@@ -43,9 +43,9 @@ struct Estimate: Equatable {
 
 /// One detector with one parameter, under one set of conditions.
 struct CurvePoint {
-    /// The labels of its series other than the detector.
+    /// The labels of the point's series, excluding the detector.
     let conditions: String
-    /// The detector's name, and the same with its parameter.
+    /// The detector's name without its parameter; `detector` includes the parameter.
     let family: String
     let detector: String
     /// Milliseconds until a member campaigns, and until a new leader is elected.
@@ -54,7 +54,7 @@ struct CurvePoint {
     /// Trials in which no new leader was elected.
     let unfinished: Int
     let falseElectionsPerHour: Estimate
-    /// Heartbeats to each follower.
+    /// The heartbeat rate per follower.
     let heartbeatsPerSecond: Double
 
     /// The points of an experiment that has a curve, grouped by their conditions.
@@ -94,7 +94,7 @@ struct CurvePoint {
         Decimal.text(thousandths: Int((value * 1000).rounded()), digits: digits)
     }
 
-    /// The table of one group, for people.
+    /// The rows of one group's table in the summary.
     static func rows(_ group: [CurvePoint]) -> [[String]] {
         func cell(_ estimate: Estimate?, digits: Int) -> String {
             guard let estimate else { return "-" }

@@ -9,7 +9,7 @@ extension Drawing {
         guard let fastest = times.min(), let slowest = times.max(), let lowest = rates.min(),
             let highest = rates.max()
         else { return }
-        // A rate of zero has no place on this axis: it is drawn at the left edge.
+        // A logarithmic axis cannot show zero, so zero rates are drawn at the left edge.
         let edge = lowest / 8
         var panel = Panel(
             top: height + 10, height: 260, horizontal: .logarithmic(edge...highest * 1.2),

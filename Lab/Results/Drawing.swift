@@ -3,16 +3,15 @@
 
 import Glibc
 
-/// A picture that grows downwards.
+/// An SVG image that grows downward.
 struct Drawing {
     let width: Double
-    /// How far it reaches; the next panel begins here.
+    /// The height used so far, where the next panel begins.
     var height = 0.0
     private var shapes = ""
 
     init(width: Double) { self.width = width }
 
-    /// The whole file.
     var svg: String {
         """
         <svg xmlns="http://www.w3.org/2000/svg" width="\(Self.number(width))" height="\(Self.number(height))" \
@@ -23,7 +22,7 @@ struct Drawing {
         """
     }
 
-    /// A number with one digit behind the point.
+    /// Formats a coordinate with one decimal place.
     static func number(_ value: Double) -> String {
         Decimal.text(thousandths: Int((value * 1000).rounded()), digits: 1)
     }
@@ -55,7 +54,7 @@ struct Drawing {
         var text = ""
         var last = (x: -Double.infinity, y: 0.0)
         for (number, point) in points.enumerated() {
-            // Nobody sees less than half a dot.
+            // Skip points within half a pixel of the previous one.
             let isNew = abs(point.0 - last.x) >= 0.5 || abs(point.1 - last.y) >= 0.5
             guard isNew || number == points.count - 1 else { continue }
             text += "\(Self.number(point.0)),\(Self.number(point.1)) "
@@ -73,19 +72,18 @@ struct Drawing {
     }
 }
 
-/// Where values lie on an axis.
+/// Maps values to positions on an axis.
 enum Scale {
     case linear(ClosedRange<Double>)
     case logarithmic(ClosedRange<Double>)
 
-    /// The values that it shows.
     var range: ClosedRange<Double> {
         switch self {
         case .linear(let range), .logarithmic(let range): range
         }
     }
 
-    /// The place of a value, from 0 to 1.
+    /// The relative position of a value, clamped to 0...1.
     func position(_ value: Double) -> Double {
         let share =
             switch self {
@@ -97,7 +95,7 @@ enum Scale {
         return min(1, max(0, share))
     }
 
-    /// Round values on the axis.
+    /// The values of the tick marks.
     var ticks: [Double] {
         switch self {
         case .linear(let range):
@@ -117,7 +115,7 @@ enum Scale {
     }
 }
 
-/// A field with two axes.
+/// A plot area with two axes.
 struct Panel {
     let top: Double
     let height: Double
@@ -197,7 +195,7 @@ struct Panel {
         drawing.text(text, x: left - 8, y: point((0, row)).1 + 4, anchor: "end", size: 11)
     }
 
-    /// Names a colour beside the panel.
+    /// Adds a legend entry to the right of the panel.
     mutating func legend(_ drawing: inout Drawing, _ text: String, _ color: String) {
         let y = top + 10 + Double(legends) * 18
         drawing.line([(right + 12, y), (right + 34, y)], color, width: 3)

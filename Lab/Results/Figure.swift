@@ -1,21 +1,19 @@
-// Figure.swift: figure.svg: what an experiment gave, drawn.
+// Figure.swift: plots the results of an experiment as figure.svg.
 // Belongs here: which panels there are, and their curves. Never here: shapes as text (Drawing.swift).
 
-/// The figure of an experiment.
 package struct Figure {
     private let experiment: Experiment
     private let trials: [[Trial]]
     private let timelines: [Timeline?]
     private var drawing = Drawing(width: 960)
 
-    /// More series than this are drawn as a row each.
+    /// With more series than this, each is drawn as a row instead of a curve.
     private static let curvesMax = 10
     private static let colors = [
         "#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#8c6d31",
         "#7b4173", "#637939",
     ]
 
-    /// The SVG.
     package static func svg(
         _ experiment: Experiment, _ trials: [[Trial]], _ timelines: [Timeline?]
     ) -> String {
@@ -30,7 +28,6 @@ package struct Figure {
         self.timelines = timelines
     }
 
-    /// Series that have trials.
     private var seriesWithTrials: [Int] { experiment.series.indices.filter { !trials[$0].isEmpty } }
 
     private mutating func draw() {
@@ -44,9 +41,10 @@ package struct Figure {
         if seriesWithTrials.contains(where: { timelines[$0] != nil }) { drawTimeline() }
     }
 
-    /// The axis for a column; nil if there is nothing above zero.
+    /// The axis for a column; nil if no value is positive.
     ///
-    /// Times are shown by their ratios if they differ by much, shares and counts from zero on.
+    /// Times use a logarithmic axis if they span more than a factor of 3; shares and counts use a linear axis from
+    /// zero.
     private func scale(_ column: Column) -> Scale? {
         let values = seriesWithTrials.flatMap { trials[$0].compactMap { $0[column] } }.filter { $0 > 0 }
         guard let minimum = values.min(), let maximum = values.max() else { return nil }
@@ -67,7 +65,7 @@ package struct Figure {
         }
     }
 
-    /// Cumulative curves: which share of trials was done by then.
+    /// Plots the cumulative distribution of a column for each series.
     private mutating func drawCurves(_ column: Column) {
         guard let horizontal = scale(column) else { return }
         let range = horizontal.range
@@ -97,7 +95,7 @@ package struct Figure {
         drawing.height += panel.height + 70
     }
 
-    /// A cross where a published value lies.
+    /// Marks an expected quantile with a cross.
     private mutating func mark(
         _ expectation: Expectation, _ column: Column, _ scale: Double, _ panel: Panel
     ) {
@@ -111,7 +109,7 @@ package struct Figure {
         }
     }
 
-    /// A row for each series: from the least to p99, with the median.
+    /// Plots a row for each series, from the minimum to p99, with a dot at the median.
     private mutating func drawRows(_ column: Column) {
         guard let horizontal = scale(column) else { return }
         let range = horizontal.range
@@ -137,7 +135,7 @@ package struct Figure {
         drawing.height += panel.height + 70
     }
 
-    /// Answers a second around the fault, reads and writes apart.
+    /// Plots responses per second around the fault, in separate panels for writes and reads.
     private mutating func drawTimeline() {
         for isWrite in [true, false] {
             let rates = seriesWithTrials.map { seriesIndex in timelines[seriesIndex].map { rate($0, isWrite) } ?? [] }

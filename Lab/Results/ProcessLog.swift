@@ -1,7 +1,7 @@
-// ProcessLog.swift: what Lab/Processes/trials.py tells of trials with real members.
-// Belongs here: how its lines become rows. Never here: starting it (LabRun+Subprocesses.swift).
+// ProcessLog.swift: parses the output of Lab/Processes/trials.py, which runs trials with real members.
+// Belongs here: converting that output to `Trial` values. Never here: running the script (LabRun+Subprocesses.swift).
 
-/// Reads the lines of world `processes`; times are microseconds of one clock.
+/// The parsed log of world `processes`; all times are microseconds on the same clock.
 package struct ProcessLog {
     private struct Entry {
         var seed: UInt64
@@ -14,7 +14,6 @@ package struct ProcessLog {
     private let settings: Settings
     private var entries: [Entry] = []
 
-    /// Reads a text.
     package init(_ text: String, _ settings: Settings) throws(LabError) {
         self.settings = settings
         for line in text.split(separator: "\n") { try read(line) }
@@ -40,7 +39,7 @@ package struct ProcessLog {
         }
     }
 
-    /// The rows; a timeline takes the answers of all.
+    /// Returns the trials, and adds their responses to `timeline`.
     package func trials(_ timeline: inout Timeline?) -> [Trial] {
         let length = settings.length.microseconds
         return entries.map { entry in

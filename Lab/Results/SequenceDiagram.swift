@@ -1,32 +1,32 @@
 // SequenceDiagram.swift: one trial step by step, as lines of text and as a picture.
-// Belongs here: what is kept of a trial that somebody looks at. Never here: the events themselves (Core/).
+// Belongs here: recording and rendering the trace for --show. Never here: the events themselves (Core/).
 
 import Raft
 
-/// What happened in one trial.
+/// The event trace of one trial.
 package struct SequenceDiagram: Sendable {
     private struct Line {
         var time: Int
         var member: Int
         var text: String
-        /// Whom a message is for, and when it comes; it never does if it is lost.
+        /// For a message, its receiver and arrival time; `arrival` is nil if the message was lost.
         var target: Int?
         var arrival: Int?
     }
 
     private let members: Int
     private var lines: [Line] = []
-    /// When the fault came.
+    /// The time of the fault, which is the origin of the displayed times.
     var fault = 0
 
     init(members: Int) { self.members = members }
 
-    /// Notes what a member did.
+    /// Records an event on a member.
     mutating func note(at time: Int, _ member: Int, _ text: String) {
         lines.append(Line(time: time, member: member, text: text))
     }
 
-    /// Notes a message; one that never arrives was lost.
+    /// Records a message; `arrives` is nil if it was lost.
     mutating func sent(_ message: Message, at time: Int, arrives: Int?) {
         lines.append(
             Line(
@@ -54,7 +54,7 @@ package struct SequenceDiagram: Sendable {
         }
     }
 
-    /// A line for each event: milliseconds from the fault on, member, what.
+    /// One line per event, with the milliseconds since the fault, the member and a description.
     package var text: String {
         lines.map { line in
             let time = Decimal.text(thousandths: line.time - fault)
@@ -73,7 +73,7 @@ package struct SequenceDiagram: Sendable {
         }.joined()
     }
 
-    // MARK: the picture
+    // MARK: SVG
 
     private static let rowsMax = 600
     private static let rowHeight = 15.0
@@ -83,7 +83,7 @@ package struct SequenceDiagram: Sendable {
     /// Members as lanes and messages as arrows, from the fault on; time goes down, a row for each event.
     package var svg: String {
         let shown = lines.filter { $0.time >= fault }.prefix(Self.rowsMax)
-        // An arrival is a row of its own, after what came earlier.
+        // Each arrival gets its own row, in time order.
         let times = shown.enumerated().flatMap { number, line in
             [(line.time, number, false)] + (line.arrival.map { [($0, number, true)] } ?? [])
         }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }

@@ -1,11 +1,10 @@
-// Statistics.swift: what many trials say together.
-// Belongs here: the figures of one column. Never here: how they are printed (Summary.swift).
+// Statistics.swift: statistics over many trials.
+// Belongs here: the statistics of one column. Never here: printing them (Summary.swift).
 
-/// A figure of many trials.
 package enum Statistic: String, Sendable, CaseIterable {
-    /// Trials without a value, as a share.
+    /// The share of trials without a value.
     case none
-    /// Trials with a value above zero, as a share; of an outcome those that ended so.
+    /// The share of trials with a positive value or, for an outcome, with that outcome.
     case share
     case minimum = "min"
     case mean
@@ -15,7 +14,7 @@ package enum Statistic: String, Sendable, CaseIterable {
     case p999 = "p99.9"
     case maximum = "max"
 
-    /// The part of all trials that is not above it, in thousandths; nil for those that are no quantile.
+    /// The quantile in thousandths; nil if the statistic is not a quantile.
     var rank: Int? {
         switch self {
         case .minimum: 0
@@ -29,24 +28,21 @@ package enum Statistic: String, Sendable, CaseIterable {
     }
 }
 
-/// The values of one column, in order.
+/// The values of one column across trials.
 package struct Sample: Sendable {
-    /// The values that there are, least first.
+    /// The values in ascending order, omitting trials without one.
     package let values: [Int]
-    /// Trials in all.
+    /// The number of trials, including those without a value.
     package let count: Int
 
-    /// Takes a column out of trials.
     package init(_ trials: [Trial], _ column: Column) {
         values = trials.compactMap { $0[column] }.sorted()
         count = trials.count
     }
 
-    /// A figure; nil if it lies among the trials that have no value, which count as endless.
+    /// Computes a statistic; nil if it falls among the trials without a value, which count as infinite.
     ///
-    /// A mean is that of the others: `none` says how many there are.
-    /// A quantile is a value that there is: the least one that so many trials do not exceed.
-    /// Shares are in thousandths of a percent.
+    /// The mean excludes those trials. Quantiles use the nearest-rank method. Shares are in thousandths of a percent.
     package func compute(_ statistic: Statistic) -> Int? {
         guard count > 0 else { return nil }
         if let rank = statistic.rank {

@@ -1,11 +1,10 @@
-// Summary.swift: the table of figures that ends an experiment.
-// Belongs here: its text, and which expectations are met. Never here: where it goes (Command/).
+// Summary.swift: the tables of statistics printed at the end of an experiment.
+// Belongs here: formatting them, and checking expectations. Never here: writing the output (Command/).
 
-/// Figures of all series as text.
+/// The statistics of all series as text.
 package struct Summary: Sendable {
-    /// The text.
     package private(set) var text = ""
-    /// Expectations that are not met.
+    /// The number of expectations that were not met.
     package private(set) var missed = 0
 
     private let experiment: Experiment
@@ -13,7 +12,6 @@ package struct Summary: Sendable {
 
     private static let statistics: [Statistic] = [.minimum, .mean, .median, .p90, .p99, .maximum]
 
-    /// Makes it.
     package init(_ experiment: Experiment, _ trials: [[Trial]]) {
         self.experiment = experiment
         self.trials = trials
@@ -25,7 +23,7 @@ package struct Summary: Sendable {
         addExpectations()
     }
 
-    /// The table of one column.
+    /// Appends the table of one column.
     private mutating func add(_ column: Column) {
         let unit = column.unit.suffix.isEmpty ? "" : " (\(column.unit.suffix.drop { $0 == " " }))"
         var rows = [["\(column)\(unit)", "trials", "none"] + Self.statistics.map(\.rawValue)]
@@ -47,7 +45,7 @@ package struct Summary: Sendable {
         text += Self.table(rows) + "\n"
     }
 
-    /// How trials ended, where they did not all end alike or not well.
+    /// Appends the counts of outcomes, unless every trial ended as `moved`.
     private mutating func addOutcomes() {
         let outcomes = Outcome.allCases.filter { outcome in
             trials.contains { $0.contains { $0.outcome == outcome } }
@@ -83,7 +81,7 @@ package struct Summary: Sendable {
         switch expectation.value {
         case .number(let number): expected = number
         case .series(let labels):
-            // A series is not compared with itself, nor with one that was left out.
+            // Do not compare a series with itself or with a series that did not run.
             guard let other = experiment.counterpart(of: seriesIndex, with: labels), other != seriesIndex,
                 !trials[other].isEmpty
             else { return nil }
@@ -117,9 +115,10 @@ package struct Summary: Sendable {
         ]
     }
 
-    /// Says whether a figure is as expected, and counts it if it is not.
+    /// Returns the verdict on an expectation, and counts a miss.
     ///
-    /// Few trials scatter: in a quick look nobody can expect to come near a value.
+    /// A `within` miss is inconclusive if fewer trials ran than the experiment specifies, since small samples are
+    /// noisy.
     private mutating func verdict(
         on expectation: Expectation, _ isMet: Bool, _ seriesIndex: Int
     ) -> String {
@@ -138,7 +137,7 @@ package struct Summary: Sendable {
         value.map { unit.text($0, digits: unit == .share ? 2 : 1) + unit.suffix } ?? "infinite"
     }
 
-    /// Columns side by side: the first one begins left, numbers end right.
+    /// Formats rows as a table, with text aligned left and numbers aligned right.
     private static func table(_ rows: [[String]]) -> String {
         let columns = rows.map(\.count).max() ?? 0
         let widths = (0..<columns).map { column in

@@ -1,9 +1,8 @@
-// TimelineTable.swift: timeline.csv: how many answers clients got in each slice of time around the fault.
+// TimelineTable.swift: timeline.csv, the number of client responses in each time slice around the fault.
 // Belongs here: the format. Never here: counting (Trial.swift).
 
-/// The timelines of an experiment as text.
 package enum TimelineTable {
-    /// Writes them; nil if there are none.
+    /// Formats the timelines as CSV; nil if there are none.
     package static func text(_ experiment: Experiment, _ timelines: [Timeline?]) -> String? {
         guard timelines.contains(where: { $0 != nil }) else { return nil }
         var text = header(experiment) + "\n"
@@ -24,7 +23,7 @@ package enum TimelineTable {
         experiment.sweeps.map { $0 + "," }.joined() + "from,trials,writes,reads"
     }
 
-    /// Adds what another run of the experiment wrote.
+    /// Adds the counts from another run's timeline.csv.
     package static func read(
         _ text: String, _ experiment: Experiment, into timelines: inout [Timeline?], file: String
     ) throws(LabError) {

@@ -1,23 +1,20 @@
-// Trial.swift: what one trial gave: a row of trials.csv.
+// Trial.swift: the result of one trial, which is a row of trials.csv.
 // Belongs here: the row. Never here: files (TrialTable.swift).
 
-/// What one trial gave.
+/// The measurements and outcome of one trial.
 package struct Trial: Sendable, Equatable {
-    /// What fixed all chance in it.
     package var seed: UInt64
-    /// How it ended.
     package var outcome: Outcome
-    /// What was measured, by the places of `Column.allCases`; nil where there was nothing to measure.
+    /// The measurements, indexed like `Column.allCases`; nil where there was nothing to measure.
     private var values: [Int?]
 
-    /// Makes a row without values.
     package init(seed: UInt64, outcome: Outcome = .never) {
         self.seed = seed
         self.outcome = outcome
         values = Column.allCases.map { _ in nil }
     }
 
-    /// What a column has: in the smallest parts of its unit.
+    /// The value of a column, in microseconds, thousandths of a percent or a count (see `Column.Unit`).
     package subscript(column: Column) -> Int? {
         get { values[Self.columnIndex(column)] }
         set { values[Self.columnIndex(column)] = newValue }
@@ -28,20 +25,20 @@ package struct Trial: Sendable, Equatable {
     }
 }
 
-/// Answers that clients got around the fault, counted by slices of time.
+/// A histogram of client responses over time, around the fault.
 package struct Timeline: Sendable, Equatable {
-    /// How long a slice is.
+    /// The width of a bucket.
     package let slice: Span
-    /// How long before the fault the first one begins.
+    /// How long before the fault the first slice begins.
     package let before: Span
-    /// Answered writes of each slice.
+    /// Completed writes per slice.
     package private(set) var writes: [Int]
-    /// Answered reads of each slice.
+    /// Completed reads per slice.
     package private(set) var reads: [Int]
-    /// How many trials are in it.
+    /// The number of trials that the counts are summed over.
     package private(set) var trials = 0
 
-    /// Makes an empty one, of slices that reach to the end of a trial.
+    /// Creates an empty timeline that extends to `length` after the fault.
     package init(slice: Span, length: Span) {
         self.slice = slice
         before = Span(microseconds: slice.microseconds * Self.slicesBefore)
@@ -50,10 +47,9 @@ package struct Timeline: Sendable, Equatable {
         reads = writes
     }
 
-    /// Slices before the fault.
     private static let slicesBefore = 20
 
-    /// Counts an answer so many microseconds after the fault, or before it.
+    /// Counts a response at `time` microseconds after the fault; negative times are before it.
     package mutating func note(at time: Int, isWrite: Bool) {
         let offset = time + before.microseconds
         guard offset >= 0, offset / slice.microseconds < writes.count else { return }
@@ -64,7 +60,7 @@ package struct Timeline: Sendable, Equatable {
         }
     }
 
-    /// One like it without answers.
+    /// A copy with all counts reset to zero.
     var empty: Timeline {
         var result = self
         result.writes = writes.map { _ in 0 }
@@ -73,7 +69,7 @@ package struct Timeline: Sendable, Equatable {
         return result
     }
 
-    /// Takes a slice as a file has it.
+    /// Sets one slice from a row of timeline.csv.
     mutating func set(at time: Int, trials: Int, writes: Int, reads: Int) {
         let index = (time + before.microseconds) / slice.microseconds
         guard self.writes.indices.contains(index) else { return }
@@ -82,10 +78,9 @@ package struct Timeline: Sendable, Equatable {
         self.reads[index] = reads
     }
 
-    /// Counts a trial as done.
     package mutating func endTrial() { trials += 1 }
 
-    /// Adds what other trials of the same series gave.
+    /// Adds the counts of other trials of the same series.
     package mutating func add(_ other: Timeline) {
         guard other.writes.count == writes.count else { return }
         for index in writes.indices {

@@ -1,16 +1,15 @@
-// TrialTable.swift: trials.csv: a row for each trial, written and read again.
-// Belongs here: the format. Never here: files (Command/), figures (Statistics.swift).
+// TrialTable.swift: formats and parses trials.csv, which has a row for each trial.
+// Belongs here: the format. Never here: file I/O (Command/), statistics (Statistics.swift).
 
 /// All trials of an experiment, by series.
 package struct TrialTable: Sendable {
     private let experiment: Experiment
     private let columns: [Column]
-    /// Which program ran them: the commit of its sources.
+    /// The source commit of the program that ran the trials.
     private let commit: String
-    /// The trials of each series, in the order in which they came.
+    /// The trials of each series, in insertion order until `sort` is called.
     package private(set) var trials: [[Trial]]
 
-    /// Makes an empty one.
     package init(_ experiment: Experiment, commit: String) {
         self.experiment = experiment
         self.commit = commit
@@ -18,23 +17,20 @@ package struct TrialTable: Sendable {
         trials = experiment.series.map { _ in [] }
     }
 
-    /// Adds a trial of a series.
     package mutating func add(_ trial: Trial, series: Int) { trials[series].append(trial) }
 
-    /// The first line.
     package var header: String {
         (["experiment", "world", "commit"] + extraSweeps.map(\.name) + ["seed", "fault", "outcome"]
             + columns.map(\.rawValue)).joined(separator: ",")
     }
 
-    /// World and fault have a column of their own, swept or not.
+    /// The sweeps other than `world` and `fault`, which always have their own columns.
     private var extraSweeps: [(index: Int, name: String)] {
         experiment.sweeps.enumerated().map { ($0.offset, $0.element) }.filter {
             $0.name != "world" && $0.name != "fault"
         }
     }
 
-    /// The row of a trial.
     package func row(_ trial: Trial, series: Int) -> String {
         let current = experiment.series[series]
         var cells = [experiment.name, current.settings.world.rawValue, commit]
@@ -46,7 +42,7 @@ package struct TrialTable: Sendable {
         return cells.joined(separator: ",")
     }
 
-    /// All of it.
+    /// The whole table as CSV.
     package var text: String {
         var lines = [header]
         for (series, rows) in trials.enumerated() {
@@ -77,7 +73,7 @@ package struct TrialTable: Sendable {
         return commits
     }
 
-    /// Puts the trials of each series in the order of their seeds, and drops those that are there twice.
+    /// Sorts the trials of each series by seed, and drops duplicates.
     package mutating func sort() {
         for series in trials.indices {
             var last: UInt64?

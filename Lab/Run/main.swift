@@ -1,5 +1,5 @@
-// main.swift: `martlet-lab`: experiments on failover.
-// Belongs here: which worlds this program has by itself. Elsewhere: LabCommand.swift. Never here: trials.
+// main.swift: `martlet-lab`, which runs failover experiments.
+// Belongs here: the entry point. Never here: the command (LabCommand.swift), trials.
 
 import Lab
 

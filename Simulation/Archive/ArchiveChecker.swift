@@ -1,11 +1,11 @@
-// ArchiveChecker.swift: an operator who restores from the continuous backup while it is written.
-// Belongs here: that every base and every entry leads to a state that the cluster had, and that nothing is missing at
-// the end. Never here: writing the archive (MemberProcess+Archive.swift).
+// ArchiveChecker.swift: restores from the continuous backup while it is being written.
+// Belongs here: checking that every base and entry restores to a state that the cluster had, and that the archive is
+// complete at the end. Never here: writing the archive (MemberProcess+Archive.swift).
 
 @testable import Member
 @testable import Storage
 
-/// Owns the bucket of a world, and replays it now and then.
+/// Owns the bucket of a world, and replays the archive at random intervals.
 final class ArchiveChecker: SimulatedClient {
     let bucket: SimulatedBucket
     let settings: ArchiverSettings
@@ -19,7 +19,7 @@ final class ArchiveChecker: SimulatedClient {
         (self.world, interval) = (world, workload["every"])
         random = world.clients.random(of: number)
         bucket = SimulatedBucket(world: world, random: RandomStream(seed: random.next(), .clients))
-        // Small, so that a short run has many bases and removals, and batches span files.
+        // Small limits, so that a short run creates and prunes many bases, and batches span files.
         var settings = ArchiverSettings(
             rpoMilliseconds: max(10, workload["rpo"] / 1000),
             retentionSeconds: Int64(random.within(2...12)))
@@ -41,7 +41,7 @@ final class ArchiveChecker: SimulatedClient {
 
     func stop() { (isStopped, bucket.hasFaults) = (true, false) }
 
-    /// Wants the archive of a healed, idle cluster to reach its last revision.
+    /// Requires the archive of a healed, idle cluster to reach the final revision.
     func checkFinalRevision() {
         let limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
         while world.failure == nil, case let reached = replayAll(), reached != world.finalRevision {
@@ -54,7 +54,7 @@ final class ArchiveChecker: SimulatedClient {
         }
     }
 
-    /// Replays each base to the end of the next; returns the revision that a restore of the newest state gets.
+    /// Replays from each base past the next one; returns the revision that restoring the newest state yields.
     private func replayAll() -> Int64? {
         do throws(ArchiveError) {
             var newest: Int64?
@@ -77,7 +77,7 @@ final class ArchiveChecker: SimulatedClient {
     private func replay(_ base: BaseName, of chain: ArchiveChain, until next: BaseName?)
         throws(ArchiveError) -> Int64
     {
-        // Few cached pages, so that they are written back and read again.
+        // A small cache forces pages to be written back and reread.
         let replay = try ArchiveReplay(
             base, of: chain, in: bucket, into: try scratchFile(), cachedPages: 8)
         try replay.loadBase()
@@ -94,7 +94,7 @@ final class ArchiveChecker: SimulatedClient {
         return replay.revision
     }
 
-    /// A file on a disk of its own, which has no faults.
+    /// Creates a file on a separate, fault-free disk.
     private func scratchFile() throws(ArchiveError) -> any DiskFile {
         let disk = SimulatedDisk(random: RandomStream(seed: 0, .disk), counter: world.faults)
         do throws(DiskError) {
@@ -105,7 +105,7 @@ final class ArchiveChecker: SimulatedClient {
         }
     }
 
-    /// Later revisions never have an earlier time, although the leaders' clocks differ.
+    /// Checks that timestamps never decrease as revisions increase, although the leaders' clocks differ.
     private func checkTimes(of chain: ArchiveChain) throws(ArchiveError) {
         let ends = chain.segments.map(\.end)
         guard

@@ -1,5 +1,5 @@
-// MemberProcess+Archive.swift: a leader writes the continuous backup, as events.
-// Belongs here: when the archiver works. Never here: the work (Member/Archive).
+// MemberProcess+Archive.swift: drives a leader's continuous backup from simulated events.
+// Belongs here: scheduling the archiver. Never here: the archiver itself (Member/Archive).
 // Source: Server/Backup/ArchiveThread.swift.
 
 import Storage
@@ -7,7 +7,7 @@ import Storage
 @testable import Member
 
 extension MemberProcess {
-    /// Has the archiver take its next step, if the world has an archive.
+    /// Schedules the archiver's next step, if the world has an archive.
     func continueArchive(after microseconds: UInt64 = 1) {
         guard world.setup.workloads.contains(where: \.isArchive) else { return }
         after(microseconds: microseconds) { $0.workOnArchive() }
@@ -58,6 +58,6 @@ extension SimulatedNode {
 }
 
 extension Workload {
-    /// Whether it stands for continuous backup.
+    /// Whether this workload enables continuous backup.
     var isArchive: Bool { kind == .backup && self["rpo"] > 0 }
 }

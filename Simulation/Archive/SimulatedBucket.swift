@@ -6,11 +6,11 @@
 /// The archive of one world.
 final class SimulatedBucket: ArchiveStore {
     let location = "bucket/"
-    /// Whether requests may fail; not those of the checker, nor any once the world is healed.
+    /// Whether requests may fail; false during the checker's reads and after the world is healed.
     var hasFaults = true
     private unowned(unsafe) let world: World
     private var random: RandomStream
-    /// By folder and name; only ever iterated in sorted order.
+    /// Objects by folder and name; listings are sorted to stay deterministic.
     private var folders: [String: [String: [UInt8]]] = [:]
     private var outageEnd = Moment.zero
 

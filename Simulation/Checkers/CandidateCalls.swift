@@ -1,15 +1,15 @@
-// CandidateCalls.swift: the calls that may have made a revision which no answer names.
-// Belongs here: finding them fast. Never here: trying them (RevisionReplay+Gaps.swift).
+// CandidateCalls.swift: the calls that may have created a revision that no response claims.
+// Belongs here: indexing those calls. Never here: trying them (RevisionReplay+Gaps.swift).
 
-/// Calls of unknown outcome, and revokes, whose answers do not say whether they had any effect.
+/// Calls with unknown outcomes, and lease revocations, whose responses do not say whether they created a revision.
 struct CandidateCalls {
-    /// Places of answered revokes, by the revision of the answer.
+    /// History indexes of acknowledged revocations, by the revision in the response.
     private(set) var revokes: [Int64: [Int]] = [:]
-    /// Places of all calls of unknown outcome that may write, newest first.
+    /// History indexes of all potential writes with unknown outcomes, newest first.
     private var all: [Int] = []
-    /// Of these the plain puts, by key.
+    /// The plain puts in `all`, by key number.
     private var puts: [Int: [Int]] = [:]
-    /// The others.
+    /// The calls in `all` that are not plain puts.
     private var others: [Int] = []
     private let invoked: [Int: UInt64]
 
@@ -39,7 +39,7 @@ struct CandidateCalls {
         }
     }
 
-    /// The calls that may have changed all these keys, newest first; all calls for no keys.
+    /// Returns the calls that may have changed all of `keys`, newest first; every call if `keys` is empty.
     func calls(touching keys: [Int]) -> [Int] {
         guard let key = keys.first else { return all }
         guard keys.count == 1, let plain = puts[key] else { return others }

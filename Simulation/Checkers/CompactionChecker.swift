@@ -1,16 +1,15 @@
-// CompactionChecker.swift: reads of old revisions, compactions, and refusals for either.
-// Belongs here: the compacted revision and its bounds in time. Never here: what old reads hold,
-// which the replay compares (RevisionReplay.swift).
+// CompactionChecker.swift: checks historical reads, compactions, and their revision errors.
+// Belongs here: bounds on the compacted revision over time. Never here: the results of reads (RevisionReplay.swift).
 // Source: Rules.md R8, T11, C1 to C3.
 
-/// Which compactions were done, or begun, by when.
+/// Records which compactions had begun or completed at each time.
 package struct CompactionTimes: Sendable {
-    /// By time of the answer, and by time of the call: each with the greatest revision so far.
+    /// Running maximums of the compacted revision, by response time (`done`) and by invocation time (`begun`).
     private let done: [(at: UInt64, revision: Int64)]
     private let begun: [(at: UInt64, revision: Int64)]
     private let firstBegun: [Int64: UInt64]
 
-    /// Compactions that no client asked for must stand in the history as calls of unknown outcome.
+    /// Indexes a history, in which automatic compactions must appear as calls with unknown outcomes.
     package init(history: History) {
         var done: [(at: UInt64, revision: Int64)] = []
         var begun: [(at: UInt64, revision: Int64)] = []
@@ -37,7 +36,7 @@ package struct CompactionTimes: Sendable {
         return kept
     }
 
-    /// How many, from the first on, have a time that passes.
+    /// Returns the length of the prefix whose times satisfy `passes`, by binary search.
     private static func count(
         _ all: [(at: UInt64, revision: Int64)], while passes: (UInt64) -> Bool
     ) -> Int {
@@ -50,25 +49,25 @@ package struct CompactionTimes: Sendable {
         return low
     }
 
-    /// The least that the compacted revision was at a time; nil if no compaction had ended.
+    /// A lower bound on the compacted revision at `time`; nil if no compaction had completed.
     package func done(before time: UInt64) -> Int64? {
         let count = Self.count(done) { $0 < time }
         return count > 0 ? done[count - 1].revision : nil
     }
 
-    /// The most that the compacted revision was at a time; nil if none had begun.
+    /// An upper bound on the compacted revision at `time`; nil if no compaction had begun.
     package func begun(by time: UInt64) -> Int64? {
         let count = Self.count(begun) { $0 <= time }
         return count > 0 ? begun[count - 1].revision : nil
     }
 
-    /// Whether somebody had asked for this very revision by a time.
+    /// Whether a compaction at exactly `revision` had been requested by `time`.
     package func wasBegun(_ revision: Int64, by time: UInt64) -> Bool {
         (firstBegun[revision] ?? .max) <= time
     }
 }
 
-/// Judges everything that depends on the compacted revision.
+/// Checks every response that depends on the compacted revision.
 package struct CompactionChecker {
     private let history: History
     private let knowledge: RevisionKnowledge
@@ -80,7 +79,7 @@ package struct CompactionChecker {
         times = CompactionTimes(history: history)
     }
 
-    /// All violations, in the order of the history.
+    /// Returns all violations, in history order.
     package func check() -> [Violation] {
         history.operations.compactMap { operation in
             switch operation.outcome {
@@ -134,7 +133,7 @@ package struct CompactionChecker {
         case .futureRevision:
             guard operation.isLinearizable else { return nil }
             let known = knowledge.newest(before: operation.invoked)?.revision ?? 1
-            // A transaction reads before its own change: one above the present is future.
+            // A transaction's reads precede its own revision, so even the current revision plus one is in the future.
             if case .compact(let revision) = operation.request, revision > known { return nil }
             if requestedRevisions.contains(where: { $0 > known }) { return nil }
             return violation(
@@ -143,7 +142,7 @@ package struct CompactionChecker {
         }
     }
 
-    /// The revisions of all reads; with an answer, of those on the path that was taken.
+    /// The explicit revisions that a request reads at; given a response, only those of the branch taken.
     private static func historicalReads(_ request: Request, _ body: ResponseBody?) -> [Int64] {
         switch request {
         case .range(let read): read.revision > 0 ? [read.revision] : []

@@ -1,20 +1,17 @@
-// ContentHash.swift: what HashKV has to be for some live keys, by the format alone.
-// Belongs here: the bytes of records, CRC-32C. Never here: reading a store (World/), the server's own way to hash.
+// ContentHash.swift: computes the expected HashKV of a set of live keys, independently of the server.
+// Belongs here: record encoding, CRC-32C. Never here: reading a store (World/), the server's hashing code.
 // Source: Rules.md M6; the record layout of etcd's snapshot files.
 
-/// A checksum over live keys, which come in the order of their newest changes.
+/// A checksum over live keys, which must be added in the order of their latest changes.
 struct ContentHash {
     private var remainder = UInt32.max
 
-    /// Begins with the name of etcd's bucket.
+    /// Starts the checksum with the name of etcd's bucket.
     init() { add(Array("key".utf8)) }
 
-    /// The checksum of all keys so far.
     var value: UInt32 { ~remainder }
 
-    /// Adds a key.
-    ///
-    /// - Parameter order: the place of its newest change among those of the same revision, from 0.
+    /// Adds a key; `order` is the subrevision of its latest change, counted from 0.
     mutating func add(_ item: KeyValue, order: Int64) {
         add(Self.bigEndian(item.modRevision))
         add([UInt8(ascii: "_")])
@@ -42,7 +39,7 @@ struct ContentHash {
         (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> ($0 * 8)) }
     }
 
-    // A message has no field for what is zero or empty.
+    // Protobuf omits fields that are zero or empty.
     private static func number(_ field: UInt64, _ value: Int64) -> [UInt8] {
         value == 0 ? [] : varint(field << 3) + varint(UInt64(bitPattern: value))
     }

@@ -1,10 +1,10 @@
-// ConvergenceChecker.swift: whether members hold the same at the end.
-// Belongs here: comparing contents. Never here: reading them, and the bytes of pages (the world).
+// ConvergenceChecker.swift: checks that all members end with the same keys and values.
+// Belongs here: comparing contents. Never here: reading them, comparing page bytes (World/).
 // Source: Architecture.md, "Invariants", 5: all members at the same index hold the same bytes.
 
-/// Compares the contents of all members of a healed and quiet cluster.
+/// Compares the contents of all members of a healed, idle cluster.
 package enum ConvergenceChecker {
-    /// How members differ from the first one.
+    /// Returns a violation for each member that differs from the first.
     package static func check(_ contents: [FinalContent]) -> [Violation] {
         guard let first = contents.first else { return [] }
         return contents.dropFirst().compactMap { other in

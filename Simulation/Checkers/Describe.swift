@@ -1,12 +1,11 @@
-// Describe.swift: keys, calls and answers as short text for violations.
-// Belongs here: wording. Never here: judgement.
+// Describe.swift: formats keys, requests and responses for violation messages.
+// Belongs here: formatting. Never here: checking.
 
-/// Words for what a violation tells.
 enum Describe {
     private static let bytesMax = 32
     private static let itemsMax = 8
 
-    /// Readable text where the bytes are text, else hexadecimal.
+    /// Formats bytes as quoted text if they are printable, otherwise as hexadecimal.
     static func bytes(_ bytes: [UInt8]) -> String {
         let shown = bytes.prefix(bytesMax)
         let rest = bytes.count > bytesMax ? "… (\(bytes.count) bytes)" : ""
@@ -68,7 +67,7 @@ enum Describe {
         }
     }
 
-    /// What an answer has, and what the store then gives; of two lists of keys only where they differ.
+    /// Describes an actual response and the model's; for two ranges, lists only the keys that differ.
     static func difference(_ actual: ResponseBody?, _ expected: ResponseBody?) -> String {
         guard case .range(let one)? = actual, case .range(let other)? = expected,
             one.keyValues != other.keyValues

@@ -1,6 +1,6 @@
 // DurabilityChecker.swift: whether the content at the end shows every acknowledged write.
 // Belongs here: the last acknowledged change of each key. Never here: the order of all calls.
-// Why: independent of the replay, so that a fault in one checker does not blind both.
+// Why: it is independent of the replay, so that a bug in one checker cannot hide a lost write from both.
 
 /// Compares final contents with what was acknowledged.
 package struct DurabilityChecker {
@@ -8,7 +8,7 @@ package struct DurabilityChecker {
     private struct LastWrite {
         let revision: Int64
         let operation: Int
-        /// Nil where the key was deleted, or the value cannot be told.
+        /// Nil if the key was deleted or its value is unknown.
         let value: [UInt8]?
         let isDelete: Bool
         let lease: Int64
@@ -16,7 +16,7 @@ package struct DurabilityChecker {
 
     private let keys: KeyTable
     private var last: [LastWrite?]
-    /// By key, whether a call of unknown outcome, or a transaction, may have changed it.
+    /// For each key, whether a call with an unknown outcome may have changed it.
     private var isUncertain: [Bool]
     private var newest: Int64 = 1
 
@@ -45,7 +45,7 @@ package struct DurabilityChecker {
         case (.put(let put), _):
             guard let key = keys.number(of: put.key) else { return }
             let value = put.ignoreValue ? nil : put.value
-            // A put that keeps the lease may have kept any.
+            // With `ignoreLease` the key may have any lease, which -1 stands for.
             let lease = put.ignoreLease ? -1 : put.lease
             set(
                 key,
@@ -80,7 +80,7 @@ package struct DurabilityChecker {
         last[key] = change
     }
 
-    /// What a member's final content lacks, or has without a cause.
+    /// Reports acknowledged writes missing from a member's final content, and content that no write explains.
     package func check(_ content: FinalContent) -> [Violation] {
         var violations: [Violation] = []
         if content.revision < newest {

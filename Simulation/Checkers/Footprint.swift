@@ -1,8 +1,8 @@
 // Footprint.swift: which keys a call may read or write.
-// Belongs here: sets of key numbers. Never here: what is done with them.
-// Why: a contradiction about some keys is only cured by another choice about the same keys.
+// Belongs here: sets of key numbers. Never here: the search that uses them (RevisionReplay+Gaps.swift).
+// Why: only a different guess that involves the same keys can resolve a contradiction about those keys.
 
-/// A set of key numbers, kept as ranges that do not touch.
+/// A set of key numbers, stored as sorted, non-adjacent ranges.
 struct Footprint: Equatable {
     private(set) var ranges: [Range<Int>] = []
 
@@ -20,7 +20,7 @@ struct Footprint: Equatable {
         }
     }
 
-    /// Only the keys that the call may hang on a lease.
+    /// Includes only the keys that the request may attach to a lease.
     init(leased request: Request, keys: KeyTable) {
         switch request {
         case .put(let put):

@@ -1,40 +1,39 @@
-// GapEvidence.swift: what is known of revisions whose maker nobody named.
-// Belongs here: hints from answers and events. Never here: choosing (LinearizabilityChecker+Gaps).
-// Why: almost every lost write was seen by somebody; then there is nothing to search.
+// GapEvidence.swift: evidence about gaps, the revisions that no write response claims.
+// Belongs here: hints from responses and watch events. Never here: choosing a writer (RevisionReplay+Gaps.swift).
+// Why: some client observes almost every write whose response was lost, which makes a search unnecessary.
 
-/// What answers and events tell of some revisions and keys.
+/// The facts about gaps that follow from responses and watch events.
 struct GapEvidence {
-    /// What became of a key at a revision.
+    /// The observed change of a key at a revision.
     enum Trace: Equatable {
-        /// With this content, if the answer showed it.
+        /// The key was put with this content; `touched` is a put whose value was not observed.
         case put(KeyValue)
         case touched
         case deleted
     }
 
-    /// Up to this revision a key still had what `since` gave it.
+    /// The revisions after `since`, at which the key was written, up to and including `through`.
     private struct RevisionSpan {
         let since: Int64
         var through: Int64
     }
 
-    /// A key's counters as somebody saw them.
+    /// The revisions and version of a key as a client observed them.
     private struct KeyCounters: Hashable {
         let create: Int64
         let mod: Int64
         let version: Int64
     }
 
-    /// By revision, for gaps only, what happened to which key.
+    /// The observed changes, by gap revision and then key number.
     private var traces: [Int64: [Int: Trace]] = [:]
-    /// By key in order of `since`: spans in which the key did not change.
+    /// For each key, the spans in which no unacknowledged write changed it, sorted by `since`.
     private var unchangedSpans: [[RevisionSpan]] = []
-    /// By key in order of `since`: spans in which somebody unknown changed the key.
+    /// For each key, the spans in which an unacknowledged write changed it, sorted by `since`.
     private var changedSpans: [[RevisionSpan]] = []
     private var observedCounters: [[KeyCounters]] = []
-    /// Calls whose values nobody else puts, by their places: the revision at which they were seen.
+    /// The revision at which a call's unique value was observed, by the call's history index.
     private(set) var pinnedRevisions: [Int: Int64] = [:]
-    /// Who alone puts a value that tells of its call.
     private let writerIndex: WriterIndex
     private let isGap: [Bool]
     private let keys: KeyTable
@@ -68,10 +67,10 @@ struct GapEvidence {
         observedCounters = []
     }
 
-    /// What is known to have happened at a revision, by key.
+    /// The known changes at a revision, by key number.
     func traces(at revision: Int64) -> [Int: Trace] { traces[revision] ?? [:] }
 
-    /// Whether somebody saw that a key did not change at a revision.
+    /// Whether observations prove that a key did not change at a gap revision.
     func isUnchanged(_ key: Int, at revision: Int64) -> Bool {
         let spans = unchangedSpans[key]
         var low = 0
@@ -80,7 +79,7 @@ struct GapEvidence {
             let middle = (low + high) / 2
             if spans[middle].since < revision { low = middle + 1 } else { high = middle }
         }
-        // The same version may have been seen several times.
+        // Several spans can share one `since`, because a version may be observed repeatedly.
         while low > 0 {
             low -= 1
             if spans[low].through >= revision { return true }
@@ -89,7 +88,7 @@ struct GapEvidence {
         return false
     }
 
-    /// Whether the counters of a key want another change about a revision.
+    /// Whether a key's version count implies an unacknowledged write in a span that contains `revision`.
     func hasUnknownWrite(_ key: Int, at revision: Int64) -> Bool {
         let spans = changedSpans[key]
         var low = 0
@@ -115,7 +114,7 @@ struct GapEvidence {
             guard delete.previous else { return }
             for item in previous { read(item, through: revision - 1, hasValue: true) }
         default:
-            // Inside a transaction an item may be of the revision under way: only traces count.
+            // A transaction may return its own writes, so its results yield traces but no unchanged spans.
             readTraces(body)
         }
     }
@@ -156,10 +155,9 @@ struct GapEvidence {
         }
     }
 
-    /// Adds the spans in which the counters of a key leave no room for another change.
+    /// Classifies the span between each two observations of a key as changed or unchanged.
     ///
-    /// Versions count changes: if as many calls are known to have put the key between two sights of
-    /// it as its version rose, nobody else did.
+    /// The version counts puts, so if known puts account for its whole increase, no unknown put occurred in the span.
     private mutating func inferSpans(_ key: Int) {
         let creations = observedCounters[key].map { KeyCounters(create: $0.create, mod: $0.create, version: 1) }
         let all = Set(observedCounters[key] + creations).sorted {

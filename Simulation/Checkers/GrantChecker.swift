@@ -1,22 +1,21 @@
-// GrantChecker.swift: whether users were served what they had permissions for, and nothing else.
-// Belongs here: judging. Never here: noting (Clients/UserClient.swift, Clients/AdminClient.swift).
+// GrantChecker.swift: checks that users were allowed exactly the requests that they had permission for.
+// Belongs here: the checks. Never here: recording (Clients/UserClient.swift, Clients/AdminClient.swift).
 // Source: Rules.md A5-A8: permissions are checked in the order of the log, reads against the state they read.
 //
-// Changes of users have no revision of their own. But the answer to one names the revision of the store at its place
-// in the log: whatever shows a greater one lies behind it, however close in time both were.
+// Auth changes create no revision, but their responses carry the store's revision at their log position. Any response
+// with a higher revision is therefore ordered after the change, however close the two were in time.
 
-/// Judges the use of permissions.
+/// Checks a `GrantHistory` for wrongly allowed or denied requests.
 package struct GrantChecker {
     private let history: GrantHistory
 
-    /// All violations.
     package static func check(_ history: GrantHistory) -> [Violation] {
         let checker = GrantChecker(history: history)
         return history.uses.compactMap { checker.check($0) }
             + history.suspectLogins.compactMap { checker.check($0) }
     }
 
-    /// Half of the time that a login lives at least: clocks may be wrong.
+    /// Half the minimum token lifetime, to allow for clock error.
     private static let loginMicroseconds: UInt64 = 150_000_000
 
     private func check(_ login: GrantHistory.SuspectLogin) -> Violation? {
@@ -24,7 +23,7 @@ package struct GrantChecker {
             return Violation(
                 .access, "user u\(login.user) logged in at \(login.ended) us with a wrong password")
         }
-        // Whoever switches checking off ends all logins.
+        // Disabling authentication invalidates all tokens.
         let wasOff = history.authDisabledPeriods.contains {
             $0.from <= login.ended && login.requestedAt <= $0.to ?? .max
         }
@@ -75,7 +74,7 @@ package struct GrantChecker {
     ) -> Bool {
         if let began = grant.revokeBegan, began <= use.ended { return false }
         guard use.isLocal else { return grant.grantedAt.map { $0 < use.invoked } ?? false }
-        // A member that lags may not have heard of it, unless it shows what came later.
+        // A lagging member may not have applied the grant, unless its response shows a later revision.
         guard let grantedRevision = grant.grantedRevision, let shown = use.refusedRevision else { return false }
         return shown > grantedRevision
     }

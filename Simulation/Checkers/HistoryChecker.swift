@@ -1,16 +1,16 @@
-// HistoryChecker.swift: every judgement on a finished run, in one call.
-// Belongs here: the order of the checkers. Never here: judging.
-// Page hashes are compared while the run goes on (World/Invariants.swift).
+// HistoryChecker.swift: runs the history checkers on a finished run.
+// Belongs here: the order of the checkers. Never here: the checks themselves.
+// Page hashes are compared during the run (World/Invariants.swift).
 
 /// Runs all checkers over a history.
 package enum HistoryChecker {
-    /// All violations; none means that every client was served as promised.
+    /// Returns all violations of the guarantees to clients.
     ///
     /// - Parameters:
-    ///   - history: What the clients did and saw, each call and watch with its own number.
-    ///   - terms: What is known of clocks and leaders.
-    ///   - shortage: Since when there was too little space.
-    ///   - contents: The content of each member at the end, if the cluster was healed and quiet.
+    ///   - history: The clients' calls and watches, each with a unique number.
+    ///   - terms: Bounds on clock drift, and the periods of leadership.
+    ///   - shortage: When resources ran short, which justifies some errors.
+    ///   - contents: Each member's final content, if the cluster was healed and idle.
     package static func check(
         _ history: History, terms: LeaseTerms = LeaseTerms(), shortage: Shortage = Shortage(),
         contents: [FinalContent] = []

@@ -1,11 +1,11 @@
-// KeyTable.swift: small numbers for all keys of a history, in the order of the keys.
+// KeyTable.swift: numbers the keys of a history in sorted order.
 // Belongs here: numbering. Never here: what the keys hold (ModelStore.swift).
-// Why: a span becomes a range of numbers, and the store an array; a million calls are cheap so.
+// Why: key spans become integer ranges and the store an array, which makes a million calls cheap to check.
 
 /// All keys that a history may write, each with its number.
 package struct KeyTable: Sendable {
     package let keys: [[UInt8]]
-    /// Numbers of keys by the hash of the key, each at the first place from there on that was free; -1 for none.
+    /// A hash table of key numbers with linear probing; -1 marks an empty slot.
     private let slots: [Int32]
 
     package init(history: History) {
@@ -29,7 +29,7 @@ package struct KeyTable: Sendable {
         self.slots = slots
     }
 
-    // A dictionary would hash the bytes one by one.
+    // FNV-1a, because `Dictionary` would feed the bytes to its slower hasher one at a time.
     private static func hash(_ key: [UInt8]) -> Int {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in key { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
@@ -46,7 +46,7 @@ package struct KeyTable: Sendable {
         }
     }
 
-    /// A key's number; nil if nobody ever asked to write it.
+    /// A key's number; nil if no request writes the key.
     package func number(of key: [UInt8]) -> Int? {
         var slot = Self.hash(key) & (slots.count - 1)
         while slots[slot] >= 0 {

@@ -1,18 +1,16 @@
 // LeaseChecker.swift: whether leases live as long as promised, and no longer than allowed.
-// Belongs here: ends of leases against times, and the times that are told. Never here: which keys a lease had (the
-// replay).
-// Source: Rules.md L1 to L4, L6, L7, L10, P3. Unknown outcomes, and numbers granted more than
-// once, only make the checker more lenient.
+// Belongs here: checking expiry times and reported TTLs. Never here: which keys a lease had (RevisionReplay.swift).
+// Source: Rules.md L1 to L4, L6, L7, L10, P3. Unknown outcomes and reused lease IDs only make the checker more lenient.
 
-/// Judges all leases of a history.
+/// Checks all leases of a history.
 package struct LeaseChecker {
     private let linearization: Linearization
     private let leaseTimeline: LeaseTimeline
-    /// Seconds by which more may be left of a lease than it was granted for: what a new leader adds.
+    /// The seconds by which a remaining TTL may exceed the granted TTL, because a new leader extends leases.
     private let graceSeconds: Int64
-    /// By lease, the earliest time by which it was certainly gone.
+    /// For each lease, the earliest time by which it had certainly expired or been revoked.
     private var goneBy: [Int64: UInt64] = [:]
-    /// By lease, the earliest time at which a revoke was asked for.
+    /// For each lease, the time of the first revocation request.
     private var revokeBegun: [Int64: UInt64] = [:]
 
     package init(_ linearization: Linearization, terms: LeaseTerms) {
@@ -31,7 +29,7 @@ package struct LeaseChecker {
         }
     }
 
-    /// All violations: ends first, then calls in the order of the history.
+    /// Returns all violations, those of expiries first and then those of calls in history order.
     package func check() -> [Violation] {
         var violations = checkExpiries()
         var late: Set<Int64> = []
@@ -97,10 +95,10 @@ package struct LeaseChecker {
         }
     }
 
-    /// The least that servers of worlds grant, in seconds (L1).
+    /// The minimum TTL that simulated servers grant, in seconds (L1).
     private static let grantedSecondsMin: Int64 = 1
 
-    /// A lease is always told to have been granted for the same time.
+    /// Checks that a response reports the TTL that the lease was granted with.
     private func checkGranted(
         _ lease: Int64, _ seconds: Int64, _ operation: Operation
     ) -> [Violation] {
@@ -112,7 +110,7 @@ package struct LeaseChecker {
         ]
     }
 
-    /// What is left of a lease is not more than all of it, and does not outlast the time by which it must be gone.
+    /// Checks that the remaining TTL exceeds neither the granted TTL plus grace nor the lease's latest allowed expiry.
     private func checkRemaining(
         _ lease: Int64, _ seconds: Int64, of granted: Int64, _ operation: Operation
     ) -> [Violation] {
@@ -133,9 +131,10 @@ package struct LeaseChecker {
         ]
     }
 
-    /// A call that needs a lease must not succeed before its grant or after its end.
+    /// Checks that a call that needs a lease did not succeed before the grant or after the lease was gone.
     ///
-    /// A keep-alive that began before the end may still be answered after it: that is too late, too.
+    /// A keepalive that began before the lease was gone, but that the leader acknowledged afterward, is also a
+    /// violation.
     private func checkAlive(
         _ lease: Int64, _ operation: Operation, _ time: UInt64
     ) -> [Violation] {
@@ -155,7 +154,7 @@ package struct LeaseChecker {
         ]
     }
 
-    /// A call must not find leases gone which certainly lived from its start to its end.
+    /// Checks that a call did not report a missing lease when all of `leases` were alive throughout the call.
     private func checkGone(
         _ leases: [Int64], _ operation: Operation, _ time: UInt64
     ) -> [Violation] {
@@ -189,7 +188,7 @@ package struct LeaseChecker {
         }
     }
 
-    /// A present read must not show keys of a lease long after its time.
+    /// Checks that a linearizable read of the current revision returns no key whose lease must have expired.
     private func checkLate(
         _ operation: Operation, _ body: ResponseBody, _ late: inout Set<Int64>
     ) -> [Violation] {
@@ -211,7 +210,7 @@ package struct LeaseChecker {
         return violations
     }
 
-    /// The leases that the puts of a call name; with an answer, those of the path taken.
+    /// The leases that a request's puts refer to; given a response, only those of the branch taken.
     private static func leases(of request: Request, _ body: ResponseBody?) -> [Int64] {
         switch request {
         case .put(let put): return put.lease == 0 ? [] : [put.lease]

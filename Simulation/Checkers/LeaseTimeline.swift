@@ -1,11 +1,11 @@
-// LeaseTimeline.swift: how long each lease must live, and may live, by what its clients were told.
+// LeaseTimeline.swift: bounds on each lease's lifetime, derived from the responses that clients received.
 // Belongs here: times of leases. Never here: their keys (ModelStore), verdicts (LeaseChecker).
-// Source: Rules.md L1, L3, L6, L7. A renewal took place somewhere between call and answer; but the client counts the
-// time it is told from the answer on, and so does this wherever it is known when that was given.
+// Source: Rules.md L1, L3, L6, L7. A renewal occurs between request and response, but clients count the TTL from the
+// response. The checker does the same wherever it knows when the leader responded.
 
-/// What a checker must know of clocks and leaders to judge leases.
+/// The facts about clocks and leaders that are needed to check leases.
 package struct LeaseTerms: Hashable, Sendable {
-    /// A span of time in which one leader led without a break, in microseconds.
+    /// An uninterrupted period under one leader, in microseconds.
     package struct LeaderPeriod: Hashable, Sendable {
         package var from: UInt64
         package var until: UInt64
@@ -16,15 +16,14 @@ package struct LeaseTerms: Hashable, Sendable {
         }
     }
 
-    /// The most by which a leader's clock runs wrong, in parts of a million.
+    /// The maximum drift of a leader's clock, in parts per million.
     package var driftPerMillion: UInt64
-    /// The most by which a lease may outlive its time under one leader, in microseconds: the
-    /// leader's checks, the rate of revoking, and what a new leader grants on top (L6, L7).
+    /// How long a lease may outlive its TTL under one leader, in microseconds; covers the expiry check interval, the
+    /// revocation rate limit, and a new leader's extension (L6, L7).
     package var lateMax: UInt64
-    /// Spans with a leader; without any, lateness is not judged.
+    /// The periods with a leader; late expiry is checked only within them.
     package var leaderPeriods: [LeaderPeriod]
-    /// By the number of a keep-alive, the earliest time at which its leader can have given the
-    /// answer; where there is none, all that is known is when the call began.
+    /// The earliest time at which the leader can have responded to each keepalive, by operation number, where known.
     package var earliestResponseTimes: [Int: UInt64]
 
     package init(
@@ -38,9 +37,9 @@ package struct LeaseTerms: Hashable, Sendable {
     }
 }
 
-/// The lives of all leases of a history.
+/// The lifetimes of all leases in a history.
 package struct LeaseTimeline: Sendable {
-    /// A lease from one grant on; the same number may be granted again after its end.
+    /// One grant of a lease ID; the ID may be granted again once the lease is gone.
     private struct Lifetime {
         let grantInvoked: UInt64
         let grantReturned: UInt64
@@ -50,9 +49,9 @@ package struct LeaseTimeline: Sendable {
     }
 
     private let terms: LeaseTerms
-    /// By lease, in order of time.
+    /// The lifetimes of each lease ID, in time order.
     private var lifetimes: [Int64: [Lifetime]] = [:]
-    /// Leases that a call of unknown outcome may have granted or renewed, with the first such time.
+    /// For each lease, the start of the first call with an unknown outcome that may have granted or renewed it.
     private var uncertainSince: [Int64: UInt64] = [:]
 
     package init(history: History, terms: LeaseTerms) {
@@ -95,7 +94,7 @@ package struct LeaseTimeline: Sendable {
         guard let position = grants.lastIndex(where: { $0.grantInvoked <= operation.invoked }) else {
             return
         }
-        // Near another grant of the same number nobody can tell which life was renewed.
+        // If the keepalive overlaps a regrant of the same ID, it is unknown which lifetime was renewed.
         if position + 1 < grants.count, grants[position + 1].grantInvoked <= completion.at { return }
         if grants[position].grantReturned > operation.invoked, position > 0 { return }
         let must = earliestResponseTime(to: operation) + minimumLifetime(ttl)
@@ -104,8 +103,7 @@ package struct LeaseTimeline: Sendable {
         lifetimes[id]?[position].mayLiveUntil = max(grants[position].mayLiveUntil, may)
     }
 
-    /// The earliest time at which the server can have answered a call: what it said was true then,
-    /// or later.
+    /// The earliest time at which the server can have responded to a call; the response was true then or later.
     package func earliestResponseTime(to operation: Operation) -> UInt64 {
         max(operation.invoked, terms.earliestResponseTimes[operation.number] ?? 0)
     }
@@ -121,39 +119,38 @@ package struct LeaseTimeline: Sendable {
         return whole + whole / 1_000_000 * terms.driftPerMillion
     }
 
-    /// Whether anybody was, or may have been, granted the lease by a time.
+    /// Whether the lease may have been granted by `time`.
     package func mayExist(_ lease: Int64, by time: UInt64) -> Bool {
         if let since = uncertainSince[lease], since <= time { return true }
         return (lifetimes[lease] ?? []).contains { $0.grantInvoked <= time }
     }
 
-    /// Whether the number may have been granted more than once, so that ends cannot be told apart.
+    /// Whether the ID may have been granted more than once, so that its expiries cannot be told apart.
     package func mayBeReused(_ lease: Int64) -> Bool {
         uncertainSince[lease] != nil || lifetimes[lease]?.count != 1
     }
 
-    /// For how many seconds a lease was granted; nil if its number may have been granted more than once.
+    /// The granted TTL in seconds; nil if the ID may have been granted more than once.
     package func timeToLive(of lease: Int64) -> Int64? {
         mayBeReused(lease) ? nil : lifetimes[lease]?.first?.ttl
     }
 
-    /// The time before which a lease, alive at or before `time`, must not have expired; 0 if
-    /// nothing is promised.
+    /// The earliest allowed expiry of a lease that was granted by `time`; 0 if there is no guarantee.
     ///
-    /// With several lives by then, the end may have been that of any: the least promise counts.
+    /// If the ID was granted several times, any of those leases may have expired, so the minimum applies.
     package func mustLive(_ lease: Int64, by time: UInt64) -> UInt64 {
         let begun = (lifetimes[lease] ?? []).filter { $0.grantInvoked <= time }
         return begun.map(\.mustLiveUntil).min() ?? 0
     }
 
-    /// Whether the lease was certainly granted before a time, in its only life.
+    /// Whether the ID has exactly one acknowledged grant, and that grant completed before `time`.
     package func wasGranted(_ lease: Int64, before time: UInt64) -> Bool {
         guard let grants = lifetimes[lease], grants.count == 1 else { return false }
         return grants[0].grantReturned < time
     }
 
-    /// The time after which a lease must be gone, if it can be told from one reign: its last
-    /// renewal or the reign's start, the whole time to live, and the allowed lateness.
+    /// The latest allowed expiry of a lease, counting its TTL from the last renewal or the leader's election and adding
+    /// `lateMax`; nil if unknown.
     package func mustBeGone(_ lease: Int64, seenAt time: UInt64) -> UInt64? {
         if let since = uncertainSince[lease], since <= time { return nil }
         guard let last = (lifetimes[lease] ?? []).last(where: { $0.grantInvoked <= time }),

@@ -1,15 +1,14 @@
-// LinearizabilityChecker.swift: whether one order of all calls explains every answer.
+// LinearizabilityChecker.swift: checks that one total order of all calls explains every response.
 // Belongs here: the order by revisions, and real time. Never here: replaying (RevisionReplay).
 // Source: Herlihy and Wing (1990); Rules.md G2, G5, G7, G20.
 //
-// A write's answer names its revision, so the order of writes is given, not searched: replaying in
-// that order costs O(n log n). A read stands behind the write of its revision. Such an order is
-// right in time if nothing stands before what had ended when it began. Only revisions that nobody
-// claims must be explained, by calls of unknown outcome or the ends of leases.
+// A write's response carries its revision, so the order of writes needs no search, and replaying it costs O(n log n). A
+// read is ordered after the write of its revision. The order respects real time if no call precedes one that completed
+// before it began. Only unclaimed revisions need a search, among calls with unknown outcomes and lease expiries.
 
-/// Judges puts, reads, deletes and transactions of a history.
+/// Checks the puts, reads, deletes and transactions of a history.
 package struct LinearizabilityChecker {
-    /// The order that was found, and what was broken; without an order there is a violation.
+    /// Either the order that was found, or at least one violation.
     package struct Verdict {
         package let violations: [Violation]
         package let linearization: Linearization?
@@ -21,7 +20,7 @@ package struct LinearizabilityChecker {
     private let revisionLimit: Int64
     private let knowledge: RevisionKnowledge
 
-    /// Numbers of operations must differ; `terms` decides when a lease may have ended.
+    /// Creates a checker; operation numbers must be unique, and `terms` bounds when leases may expire.
     package init(history: History, terms: LeaseTerms = LeaseTerms()) {
         self.history = history
         leaseTimeline = LeaseTimeline(history: history, terms: terms)
@@ -29,7 +28,7 @@ package struct LinearizabilityChecker {
         var limit: Int64 = 1
         for operation in history.operations {
             switch operation.request {
-            // Each may make a revision: calls by writing, leases by their end.
+            // Each of these can create one revision, by writing or, for a grant, by the lease's expiry.
             case .put, .deleteRange, .txn, .leaseRevoke, .leaseGrant: limit += 1
             case .range, .compact, .leaseKeepAlive, .leaseTimeToLive: continue
             }
@@ -38,7 +37,6 @@ package struct LinearizabilityChecker {
         knowledge = RevisionKnowledge(history: history, limit: limit)
     }
 
-    /// The verdict on the whole history.
     package func check() -> Verdict {
         var violations = checkRange()
         var owners = [Int?](repeating: nil, count: Int(knowledge.maxRevision) + 1)
@@ -50,9 +48,9 @@ package struct LinearizabilityChecker {
         return explain(owners)
     }
 
-    /// Finds causes for all revisions: such as agree with watches and leases, if there are any.
+    /// Finds a writer for every revision, preferring an assignment that agrees with watches and lease lifetimes.
     ///
-    /// Where only causes against them are found, the checkers of watches and leases will tell.
+    /// If only a conflicting assignment exists, `WatchChecker` and `LeaseChecker` report the conflict.
     private func explain(_ owners: [Int?]) -> Verdict {
         var reasons: [Violation] = []
         for (trustsWatches, allowsEarlyExpiry) in [
@@ -62,12 +60,12 @@ package struct LinearizabilityChecker {
                 history: history, keys: keys, knowledge: knowledge, owners: owners, leaseTimeline: leaseTimeline,
                 trustsWatches: trustsWatches, allowsEarlyExpiry: allowsEarlyExpiry)
             if let reason = replay.run() {
-                // A search that gave up proves nothing: what comes after could blame wrongly.
+                // An abandoned search proves nothing, and the more lenient passes could blame the wrong component.
                 if reasons.isEmpty, reason.rule == .undecided {
                     return Verdict(violations: [reason], linearization: nil)
                 }
                 reasons.append(reason)
-                // With nothing to guess there is only one way.
+                // Without gaps there is only one order, so the other passes would fail too.
                 if owners.dropFirst(2).allSatisfy({ $0 != nil }) { break }
                 continue
             }
@@ -77,13 +75,12 @@ package struct LinearizabilityChecker {
                     history: history, writers: replay.writers, store: replay.store,
                     knowledge: knowledge))
         }
-        // The reason that calls alone give says most, unless it is that the search gave up: the
-        // first, of calls and watches together, is proven.
+        // Prefer the second pass's reason, which relies on calls alone; if that search gave up, use the first pass's.
         let position = reasons.count > 1 && reasons[1].rule != .undecided ? 1 : 0
         return Verdict(violations: [reasons[position]], linearization: nil)
     }
 
-    /// Headers that cannot be: they would make nonsense of all that follows.
+    /// Rejects impossible header revisions, which would invalidate the later checks.
     private func checkRange() -> [Violation] {
         var violations: [Violation] = []
         var numbers: Set<Int> = []
@@ -103,7 +100,7 @@ package struct LinearizabilityChecker {
         return violations
     }
 
-    /// Gives each revision to the write that was answered with it.
+    /// Assigns each revision to the write whose response carries it.
     private func claim(_ owners: inout [Int?]) -> [Violation] {
         var violations: [Violation] = []
         for (position, operation) in history.operations.enumerated() {
@@ -126,7 +123,7 @@ package struct LinearizabilityChecker {
         return violations
     }
 
-    /// Whether an answer says that its call made a revision; a revoke's does not say.
+    /// Whether the response proves that its call created a revision; a revocation's response never does.
     static func changed(_ request: Request, _ body: ResponseBody) -> Bool {
         switch (request, body) {
         case (.put, _): true
@@ -149,7 +146,7 @@ package struct LinearizabilityChecker {
         return false
     }
 
-    /// No call may stand before one that had ended when it began.
+    /// Checks that no call is ordered before a call that completed before it began.
     private func checkRealTime(_ owners: [Int?]) -> [Violation] {
         var violations: [Violation] = []
         for (position, operation) in history.operations.enumerated() {

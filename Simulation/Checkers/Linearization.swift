@@ -1,14 +1,14 @@
-// Linearization.swift: the one order in which a history can have happened.
+// Linearization.swift: a total order that explains a history.
 // Belongs here: the result of LinearizabilityChecker. Never here: the search for it.
 // Invariant: the store's revision n was made by `writers[n - 2]`.
 
-/// Every revision with its cause, and the store that came of them.
+/// The writer of every revision, and the resulting store.
 package struct Linearization: Sendable {
-    /// What made a revision.
+    /// The cause of a revision.
     package enum Writer: Hashable, Sendable {
-        /// The operation at this place of the history.
+        /// The operation at this index of the history.
         case operation(Int)
-        /// The end of a lease; `whole` is false where keys of it stayed behind.
+        /// A lease expiry; `whole` is false if some of the lease's keys were not deleted.
         case expiry(lease: Int64, whole: Bool)
     }
 
@@ -17,7 +17,7 @@ package struct Linearization: Sendable {
     package let store: ModelStore
     package let knowledge: RevisionKnowledge
 
-    /// What made a revision; nil for the empty store's, and beyond the last.
+    /// The cause of a revision; nil for revision 1 (the empty store) and beyond the last revision.
     package func writer(of revision: Int64) -> Writer? {
         let position = Int(revision) - 2
         return position >= 0 && position < writers.count ? writers[position] : nil

@@ -1,9 +1,10 @@
-// ModelStore+Requests.swift: what each call does to the store, and answers.
-// Belongs here: etcd's rules, plainly. Never here: time, order, leases' ends (the checkers).
+// ModelStore+Requests.swift: the effect and response of each request on the model store.
+// Belongs here: etcd's semantics, in their simplest form. Never here: time, ordering, when leases expire (the
+// checkers).
 // Source: Rules.md R1 to R8, P1 to P5, D1 to D3, T1 to T13, L2.
 
 extension ModelStore {
-    /// Carries out a call as the next revision; nil, and no change, where it would be refused.
+    /// Executes a request, creating a revision if it writes; returns nil and changes nothing if etcd would reject it.
     mutating func perform(_ request: Request) -> ResponseBody? {
         let start = mark
         let body: ResponseBody? =
@@ -24,7 +25,7 @@ extension ModelStore {
         return body
     }
 
-    /// Removes keys of a lease as the next revision; false if there are none.
+    /// Deletes a lease's keys as the next revision; returns false if there are none.
     mutating func expire(_ deletedKeys: [Int]) -> Bool {
         let start = mark
         for key in deletedKeys { remove(key) }
@@ -131,7 +132,7 @@ extension ModelStore {
         case .modRevision(let operand): return relate(found?.modRevision ?? 0, operand)
         case .lease(let operand): return relate(found?.lease ?? 0, operand)
         case .value(let operand):
-            // On a missing key no comparison of values holds, not even "not equal".
+            // Every value comparison fails on a missing key, even "not equal".
             guard let found else { return false }
             switch compare.relation {
             case .equal: return found.value == operand

@@ -1,14 +1,14 @@
-// ModelStore.swift: a store that keeps every version, and can take back its newest revisions.
+// ModelStore.swift: a reference store that keeps every version and can undo its newest revisions.
 // Belongs here: versions and the journal. Never here: what calls do (ModelStore+Requests.swift).
 // Source: Rules.md S1, S2. Invariant: the versions of a key are in order of their revisions.
 
 /// The store that histories are replayed on.
 package struct ModelStore: Sendable {
-    /// What a change left of a key.
+    /// The state of a key after one change.
     package struct Version: Sendable {
         package let modRevision: Int64
         package let createRevision: Int64
-        /// 0 where the key was deleted.
+        /// 0 for a tombstone.
         package let version: Int64
         package let lease: Int64
         package let value: [UInt8]
@@ -16,20 +16,20 @@ package struct ModelStore: Sendable {
         package var isLive: Bool { version > 0 }
     }
 
-    /// A place in the journal: the key, and which of its versions the change made.
+    /// A journal entry, which holds a key number and the index of the version that the change created.
     package struct Change: Sendable {
         package let key: Int
         package let slot: Int
     }
 
     package let keys: KeyTable
-    /// By key number, oldest first.
+    /// The versions of each key, indexed by key number, oldest first.
     package private(set) var versions: [[Version]]
     /// The newest finished revision; 1 for an empty store (G1).
     package private(set) var revision: Int64 = 1
     /// Every change of every revision, in order.
     private var journal: [Change] = []
-    /// For each revision from 2 on the place of its first change in the journal.
+    /// For each revision from 2 on, the journal index of its first change.
     private var starts: [Int] = []
     /// The live keys of each lease that has any.
     private var attached: [Int64: Set<Int>] = [:]
@@ -47,13 +47,13 @@ package struct ModelStore: Sendable {
             starts[position]..<(position + 1 < starts.count ? starts[position + 1] : journal.count)]
     }
 
-    /// The newest version of a key, also of a revision under way; nil if it is not there.
+    /// The newest version of a key, including the revision in progress; nil if the key does not exist.
     func newest(_ key: Int) -> Version? {
         guard let last = versions[key].last, last.isLive else { return nil }
         return last
     }
 
-    /// The version of a key at a revision; nil if it was not there.
+    /// The version of a key at a revision; nil if the key did not exist.
     package func version(_ key: Int, at revision: Int64) -> Version? {
         let all = versions[key]
         var low = 0
@@ -79,17 +79,17 @@ package struct ModelStore: Sendable {
     /// The live keys of a lease, in order.
     func keys(ofLease lease: Int64) -> [Int] { (attached[lease] ?? []).sorted() }
 
-    /// Where the journal ends, for `rollBack`.
+    /// The current end of the journal, for `rollBack`.
     var mark: Int { journal.count }
 
-    /// Adds a change to the revision under way.
+    /// Adds a change to the revision in progress.
     mutating func append(_ key: Int, _ version: Version) {
         move(key, from: versions[key].last, to: version)
         journal.append(Change(key: key, slot: versions[key].count))
         versions[key].append(version)
     }
 
-    /// Ends the revision under way, if it changed anything since the mark.
+    /// Completes the revision in progress; returns false, creating no revision, if nothing changed since `mark`.
     mutating func finish(from mark: Int) -> Bool {
         guard journal.count > mark else { return false }
         starts.append(mark)
@@ -97,7 +97,6 @@ package struct ModelStore: Sendable {
         return true
     }
 
-    /// Takes back the changes since a mark.
     mutating func rollBack(to mark: Int) {
         while journal.count > mark, let change = journal.popLast() {
             let undone = versions[change.key].popLast()
@@ -105,7 +104,7 @@ package struct ModelStore: Sendable {
         }
     }
 
-    /// Takes back all revisions above this one.
+    /// Undoes all revisions above `target`.
     mutating func undo(to target: Int64) {
         while revision > target, let start = starts.popLast() {
             rollBack(to: start)
@@ -113,7 +112,7 @@ package struct ModelStore: Sendable {
         }
     }
 
-    /// Keeps the leases' keys in step with a key's newest version.
+    /// Updates `attached` when a key's newest version changes.
     private mutating func move(_ key: Int, from old: Version?, to new: Version?) {
         let oldLease = old?.lease ?? 0
         let newLease = new?.lease ?? 0

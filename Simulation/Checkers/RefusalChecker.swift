@@ -1,15 +1,15 @@
-// RefusalChecker.swift: whether calls were refused only for reasons that there were.
-// Belongs here: missing keys, want of space, the form of requests. Never here: compaction, leases and permissions,
-// which have checkers of their own.
+// RefusalChecker.swift: checks that every rejected call had a valid reason.
+// Belongs here: missing keys, lack of space, malformed requests. Never here: compaction, leases and permissions, which
+// have their own checkers.
 // Source: Rules.md P4, P6, T5 to T7, T11, T14; the texts are those of etcd's rpctypes/error.go.
 
 @testable import Etcd
 
-/// Since when calls may be refused for want of space, in microseconds; nil where there was enough all the time.
+/// The times, in microseconds, from which calls may be rejected for lack of space; nil if space never ran out.
 package struct Shortage: Hashable, Sendable {
-    /// A disk was full, or the quota was used up: then puts and grants of leases are refused.
+    /// When a disk filled up or the quota was exceeded, after which puts and lease grants may be rejected.
     package var ofSpace: UInt64?
-    /// A log on a full disk got no more room: then all that has to be written down is refused.
+    /// When a log on a full disk could no longer grow, after which any write may be rejected.
     package var ofLog: UInt64?
     /// Members have small memory limits, so a response that cannot be streamed may be too large.
     package var ofMemory = false
@@ -20,13 +20,12 @@ package struct Shortage: Hashable, Sendable {
     }
 }
 
-/// Judges refusals.
 package struct RefusalChecker {
     private let linearization: Linearization
     private let shortage: Shortage
-    /// Keys that calls of unknown outcome or leases may have changed: their absence proves nothing.
+    /// Keys that a call with an unknown outcome or a lease expiry may have changed, and so may be absent at any time.
     private let uncertainKeys: Footprint
-    /// For each revision the earliest start of a call that made it or a later one.
+    /// For each revision, the earliest invocation of a call that created it or a later revision.
     private var earliest: [UInt64] = []
 
     package init(_ linearization: Linearization, shortage: Shortage = Shortage()) {
@@ -53,7 +52,7 @@ package struct RefusalChecker {
         earliest.reverse()
     }
 
-    /// All violations, in the order of the history.
+    /// Returns all violations, in history order.
     package func check() -> [Violation] {
         linearization.history.operations.compactMap { operation in
             switch operation.outcome {
@@ -86,22 +85,22 @@ package struct RefusalChecker {
         )
     }
 
-    /// Whether there may have been a reason that depends on no key.
+    /// Whether a rejection that does not depend on any key may be justified.
     ///
-    /// Overload, elections and timeouts leave open what becomes of a call: those are unknown outcomes.
+    /// Overload, elections and timeouts are not handled here, because the history records them as unknown outcomes.
     private func mayRefuse(_ request: Request, _ text: String, at time: UInt64) -> Bool {
         guard let error = EtcdError(rawValue: text) else { return text == SimulatedCall.refused }
         switch error {
         case .noSpace:
             let since = request.needsSpace ? shortage.ofSpace : shortage.ofLog
             return since.map { $0 <= time } ?? false
-        // The logs of worlds have so small segments that one change of many pages may not fit.
+        // Simulated log segments are so small that one change of many pages may not fit.
         case .requestTooLarge: return request.isLogged
         case .responseTooLarge: return shortage.ofMemory
         case .emptyKey, .valueProvided, .leaseProvided, .duplicateKey, .tooManyOperations,
             .leaseTTLTooLarge:
             return request.isMalformed
-        // `GrantChecker` judges what users are refused.
+        // `GrantChecker` checks authorization errors.
         case .permissionDenied, .invalidAuthToken, .authRevisionOld, .userNameEmpty, .userNotFound:
             return true
         case .notSupportedForLearner: return true

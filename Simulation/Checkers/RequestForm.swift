@@ -1,14 +1,14 @@
-// RequestForm.swift: what can be said of a request without a store.
-// Belongs here: its form, and what it needs. Never here: whether a refusal was right (RefusalChecker.swift).
-// Source: Rules.md R1, P4, L1, T5 to T7, T14. In doubt a form counts as wrong: then its refusal is believed.
+// RequestForm.swift: properties of a request that do not depend on the store.
+// Belongs here: validity, resource needs. Never here: whether a rejection was justified (RefusalChecker.swift).
+// Source: Rules.md R1, P4, L1, T5 to T7, T14. A doubtful request counts as malformed, so its rejection is accepted.
 
 extension Request {
-    /// A transaction of no more conditions and steps than this is never too large (T6).
+    /// A transaction with at most this many comparisons and operations is never too large (T6).
     private static let stepsMax = 128
-    /// The greatest time to live that a client may ask for.
+    /// The maximum TTL that a client may request.
     private static let leaseSecondsMax: Int64 = 9_000_000_000
 
-    /// Whether it may have to be written down.
+    /// Whether the request may need a log entry.
     var isLogged: Bool {
         switch self {
         case .range, .leaseKeepAlive, .leaseTimeToLive: false
@@ -16,7 +16,7 @@ extension Request {
         }
     }
 
-    /// Whether it takes space that the store may not have.
+    /// Whether the request is rejected when the store is out of space.
     var needsSpace: Bool {
         switch self {
         case .put, .leaseGrant: true
@@ -25,7 +25,6 @@ extension Request {
         }
     }
 
-    /// Whether its form is a reason to refuse it.
     var isMalformed: Bool {
         switch self {
         case .put(let put): TxnStep.put(put).isMalformed
@@ -39,7 +38,7 @@ extension Request {
 }
 
 extension Txn {
-    /// Conditions and steps, those of nested transactions included.
+    /// The number of comparisons and operations, including those of nested transactions.
     fileprivate var size: Int {
         (success + failure).reduce(compares.count) { sum, step in
             guard case .txn(let inner) = step else { return sum + 1 }
@@ -65,7 +64,7 @@ extension TxnStep {
 }
 
 extension [TxnStep] {
-    /// The keys that are put, those of nested transactions on either path included.
+    /// The keys that are put, including in both branches of nested transactions.
     fileprivate var puts: [[UInt8]] {
         flatMap { step -> [[UInt8]] in
             switch step {
@@ -76,7 +75,7 @@ extension [TxnStep] {
         }
     }
 
-    /// What is deleted, in the same way.
+    /// The spans that are deleted, including in both branches of nested transactions.
     private var removals: [KeySpan] {
         flatMap { step -> [KeySpan] in
             switch step {

@@ -1,10 +1,10 @@
-// RevisionKnowledge.swift: by when which revision was known to exist.
-// Belongs here: times of headers. Never here: what the revisions hold (ModelStore.swift).
-// Why: a revision that a client has seen was committed before, and stays; both bounds follow.
+// RevisionKnowledge.swift: when each revision was first known to exist.
+// Belongs here: the times of response headers. Never here: the contents of revisions (ModelStore.swift).
+// Why: an observed revision is committed, which bounds both its creation time and the revisions of later calls.
 
-/// What all headers of a history say of revisions and times.
+/// The bounds on revisions and times that follow from the response headers of a history.
 package struct RevisionKnowledge: Sendable {
-    /// Who saw a revision first at or before a time.
+    /// A revision in a response header, and the time at which a client received it.
     package struct Observation: Sendable {
         package let at: UInt64
         package let revision: Int64
@@ -12,15 +12,15 @@ package struct RevisionKnowledge: Sendable {
         package let operation: Int?
     }
 
-    /// In order of time, each with the greatest revision seen until then.
+    /// The observations that raised the highest known revision, in time order.
     private let runningMaximum: [Observation]
-    /// For each revision from 0 on when it, or a later one, was first seen.
+    /// For each revision from 0 on, when it or a later revision was first observed.
     private let firstSeen: [UInt64]
 
-    /// The greatest revision that anybody saw; 1 if nobody saw any.
+    /// The highest revision that any client observed; 1 if there is none.
     package let maxRevision: Int64
 
-    /// Reads all headers; those above the limit, which cannot be right, count for nothing.
+    /// Indexes all response headers, ignoring revisions above `limit`, which are impossible.
     package init(history: History, limit: Int64) {
         var observations: [Observation] = []
         for operation in history.operations {
@@ -63,7 +63,7 @@ package struct RevisionKnowledge: Sendable {
         return low > 0 ? runningMaximum[low - 1] : nil
     }
 
-    /// When a revision, or a later one, was first seen: it existed by then.
+    /// When `revision` or a later one was first observed, which is an upper bound on its creation time.
     package func firstSeen(_ revision: Int64) -> UInt64 {
         guard revision >= 0, revision < Int64(firstSeen.count) else { return .max }
         return firstSeen[Int(revision)]

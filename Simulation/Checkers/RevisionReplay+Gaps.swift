@@ -1,9 +1,9 @@
-// RevisionReplay+Gaps.swift: what may have made a revision that no answer names.
-// Belongs here: candidates, and going back to another. Never here: the walk (RevisionReplay.swift).
+// RevisionReplay+Gaps.swift: searches for the writers of revisions that no response claims.
+// Belongs here: candidates and backjumping. Never here: the replay loop (RevisionReplay.swift).
 // Source: conflict-directed backjumping (Prosser 1993), by keys instead of variables.
 
 extension RevisionReplay {
-    /// A possible maker of a revision.
+    /// A possible cause of a revision.
     enum Candidate {
         case call(Int)
         case expiry(lease: Int64, keys: [Int])
@@ -15,13 +15,13 @@ extension RevisionReplay {
         var candidates: ArraySlice<Candidate>
         /// The keys that any candidate reads or writes.
         var footprint: Footprint
-        /// The keys of all contradictions met above this guess.
+        /// The keys of all contradictions that were found after this guess.
         var conflict = Footprint()
-        /// The call in use.
+        /// The history index of the call that is currently assumed; nil for an expiry.
         var call: Int?
     }
 
-    /// Opens a guess at a revision.
+    /// Pushes a guess for an unclaimed revision; returns a contradiction if no candidate fits.
     mutating func guess(at revision: Int64) -> Contradiction? {
         var footprint = Footprint()
         let found = candidates(at: revision, footprint: &footprint)
@@ -34,8 +34,7 @@ extension RevisionReplay {
             revision: revision, violation: unexplained(revision), keys: keys, isUnexplained: true)
     }
 
-    /// Goes back to the newest guess that has to do with some keys and has another candidate;
-    /// returns its revision, or nil if there is none.
+    /// Backtracks to the newest guess that involves `keys` and has another candidate; returns its revision, if any.
     mutating func backjump(from keys: Footprint, isUnexplained: Bool) -> Int64? {
         var keys = keys
         var isUnexplained = isUnexplained
@@ -44,7 +43,7 @@ extension RevisionReplay {
             if let call = guess.call { usedCalls.remove(call) }
             guess.call = nil
             guard guess.footprint.overlaps(keys) else { continue }
-            // Where the watches show all, another cause does the same, and only frees a call.
+            // If watches show the whole revision, another candidate has the same effect and only frees a call.
             if !isUnexplained, watches?.determines(guess.revision) == true { continue }
             guess.conflict.formUnion(keys)
             guesses.append(guess)
@@ -58,7 +57,7 @@ extension RevisionReplay {
         return nil
     }
 
-    /// Puts the next candidate of the newest guess in force; false if none fits.
+    /// Applies the next fitting candidate of the newest guess; returns false if there is none.
     private mutating func tryNext() -> Bool {
         guard var guess = guesses.popLast() else { return false }
         defer { guesses.append(guess) }
@@ -85,7 +84,7 @@ extension RevisionReplay {
         return false
     }
 
-    /// Whether the newest revision agrees with all that anybody saw of it.
+    /// Whether the newest revision agrees with every observation of it.
     private func fits(_ revision: Int64) -> Bool {
         guard store.revision == revision, watches?.contradiction(store) == nil else {
             return false
@@ -114,7 +113,7 @@ extension RevisionReplay {
         let traces = evidence.traces(at: revision)
         let revokes = candidateCalls.revokes[revision] ?? []
         var wanted: [Int] = []
-        // Newest first, for a lost call is mostly applied soon or never.
+        // Newest first, because a call with a lost response is usually applied soon or never.
         var calls: [Int] = []
         var ranges: [Range<Int>] = []
         let possible = candidateCalls.calls(touching: traces.keys.sorted())
@@ -137,13 +136,13 @@ extension RevisionReplay {
         let expiryCandidates = expiries(at: revision, deadline, traces)
         if !expiryCandidates.isEmpty || !revokes.isEmpty { ranges += leasedKeys.ranges }
         footprint = Footprint(ranges)
-        // Of what nobody saw a lease that may end is the likeliest maker: else each of its keys would be missed only at
-        // the next read, behind as many guesses as there are lost calls.
+        // For an unobserved revision, try expiries before arbitrary calls. Otherwise a missed expiry would show only at
+        // the next read of its keys, after as many guesses as there are calls with unknown outcomes.
         guard traces.isEmpty else { return (revokes + wanted + calls).map { .call($0) } + expiryCandidates }
         return (revokes + wanted).map { .call($0) } + expiryCandidates + calls.map { .call($0) }
     }
 
-    /// What can be told of a plain put without trying it.
+    /// Cheaply rules out a plain put that contradicts the evidence, without executing it.
     private func mayFit(
         _ request: Request, _ revision: Int64, _ traces: [Int: GapEvidence.Trace]
     ) -> Bool {

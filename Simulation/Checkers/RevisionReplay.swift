@@ -1,43 +1,43 @@
-// RevisionReplay.swift: replays a history revision by revision; goes back where a guess was bad.
-// Belongs here: the walk and the comparison of answers. Never here: guesses (RevisionReplay+Gaps).
-// Why: only unclaimed revisions need a guess; a contradiction sends the walk back to the last guess
-// that has to do with the contradicting keys (backjumping), not simply to the last.
+// RevisionReplay.swift: replays a history revision by revision, backtracking after a wrong guess.
+// Belongs here: the replay loop, comparing responses. Never here: guesses (RevisionReplay+Gaps.swift).
+// Why: only unclaimed revisions need a guess. A contradiction jumps back to the last guess that involves the
+// conflicting keys (backjumping), skipping unrelated guesses.
 
-/// The search for causes of all revisions, and the store they make.
+/// The search for the cause of every revision, with the model store that results.
 struct RevisionReplay {
-    /// Why the walk cannot go on, and by which keys.
+    /// A mismatch that stops the replay, and the keys involved.
     struct Contradiction {
         let revision: Int64
         let violation: Violation
         let keys: Footprint
-        /// Whether it is that no call is left for a revision, not that an answer is wrong.
+        /// True if no candidate explains a revision; false if a response is wrong.
         var isUnexplained = false
     }
 
     let history: History
     let keys: KeyTable
     let knowledge: RevisionKnowledge
-    /// By revision the place of the operation whose answer names it.
+    /// For each revision, the history index of the write whose response claims it.
     let owners: [Int?]
     let leaseTimeline: LeaseTimeline
     let evidence: GapEvidence
-    /// What watches tell; nil where they are not believed, or nothing is to be guessed.
+    /// Evidence from watches; nil if this pass does not trust them or there are no gaps.
     let watches: WatchEvidence?
-    /// Whether a lease may be taken to have ended before its time.
+    /// Whether the search may assume that a lease expired early.
     let allowsEarlyExpiry: Bool
-    /// Places of answered calls that made no revision, in order of theirs.
+    /// History indexes of completed calls that claim no revision, sorted by their header revision.
     private let readers: [Int]
-    /// For each revision the first of its readers.
+    /// For each revision, the index of its first entry in `readers`.
     private let readerStarts: [Int]
     let candidateCalls: CandidateCalls
-    /// Keys that ever hung on some lease.
+    /// Keys that any request attaches to a lease.
     let leasedKeys: Footprint
 
     var store: ModelStore
     private(set) var writers: [Linearization.Writer] = []
     var guesses: [Guess] = []
     var usedCalls: Set<Int> = []
-    /// Calls tried so far; a bound keeps hopeless searches finite.
+    /// The number of calls tried so far, which is capped so that hopeless searches terminate.
     var trials = 0
 
     init(
@@ -79,7 +79,7 @@ struct RevisionReplay {
         leasedKeys = Footprint(leased)
     }
 
-    /// Walks to the end; returns the contradiction that was met furthest on if there is no way.
+    /// Replays the whole history; returns nil on success, or else the contradiction at the highest revision.
     mutating func run() -> Violation? {
         let trialsMax = 20 * owners.count + 1_000_000
         var furthest: Contradiction?
@@ -120,7 +120,7 @@ struct RevisionReplay {
         return contradiction(operation, expected: body, at: revision)
     }
 
-    /// Compares the answers of all calls that saw the store at a revision.
+    /// Compares the responses of all calls that read at `revision` with the model.
     private mutating func checkReaders(at revision: Int64) -> Contradiction? {
         if let key = watches?.contradiction(store) {
             return Contradiction(
@@ -171,7 +171,7 @@ struct RevisionReplay {
             keys: cause(operation.request, expected, actual))
     }
 
-    /// The keys that a difference comes from: one, if an item of a read shows it.
+    /// The keys responsible for a mismatch; for a range, only the first key that differs.
     private func cause(
         _ request: Request, _ expected: ResponseBody?, _ actual: ResponseBody?
     ) -> Footprint {
@@ -190,10 +190,10 @@ struct RevisionReplay {
         return Footprint(request, keys: keys)
     }
 
-    /// Records what made the newest revision.
+    /// Records the cause of the newest revision.
     mutating func note(_ writer: Linearization.Writer) { writers.append(writer) }
 
-    /// Forgets all above a revision.
+    /// Undoes all revisions above `revision`.
     mutating func undo(to revision: Int64) {
         store.undo(to: revision)
         writers.removeLast(max(0, writers.count - Int(revision - 1)))

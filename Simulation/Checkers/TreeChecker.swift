@@ -1,32 +1,31 @@
-// TreeChecker.swift: whether API v2 kept its promises: one order by index, waits that miss nothing, full times to live.
-// Belongs here: judging. Never here: noting (Clients/TreeClient.swift), the tree (TreeModel.swift).
+// TreeChecker.swift: checks the guarantees of API v2: ordering by index, waits that miss no event, and no early expiry.
+// Belongs here: the checks. Never here: recording (Clients/TreeClient.swift), the model (TreeModel.swift).
 //
-// The order is known: each change has an index, and members keep the last of them, which are noted while the run goes
-// on. So nothing has to be searched for. What a call with a lost answer did shows in that order, or never happened.
+// No search is needed: each change has an index, and the members' recent events are recorded during the run. A call
+// whose response was lost either appears among those events or had no effect.
 
 @testable import Etcd
 
-/// Judges one run.
+/// Checks the API v2 history of one run.
 package struct TreeChecker {
     private let history: TreeHistory
-    /// By how many millionths two clocks may differ.
+    /// The maximum drift between two clocks, in parts per million.
     private let driftPerMillion: UInt64
     private var model = TreeModel()
     private var violations: [Violation] = []
-    /// The calls that stored a value, by that.
+    /// The call that wrote each value.
     private var writers: [String: TreeHistory.Call] = [:]
-    /// The calls that may have removed something, by its path.
+    /// The calls that may have deleted each path.
     private var removers: [String: [TreeHistory.Call]] = [:]
-    /// Every change as JSON shows it, in the order of the events.
+    /// The parsed JSON of every event, in index order.
     private var texts: [TreeEventText] = []
-    /// The values that have been stored.
+    /// The values applied so far, to detect a write that is applied twice.
     private var stored: Set<String> = []
 
-    /// All violations.
     package static func check(
         _ history: TreeHistory, driftPerMillion: UInt64 = 0
     ) -> [Violation] {
-        // Without all changes nothing is certain.
+        // The checks are unsound if any event is missing from the record.
         guard !history.isIncomplete else { return [] }
         var checker = TreeChecker(history: history, driftPerMillion: driftPerMillion)
         checker.run()
@@ -82,7 +81,7 @@ package struct TreeChecker {
 
     // MARK: changes
 
-    /// Holds a change against the state before it, and makes it.
+    /// Checks an event against the model, and then applies it.
     private mutating func apply(_ event: TreeHistory.Event, _ text: TreeEventText) {
         guard let node = text.node, node.modified == event.index else {
             return report("change \(event.index) reports a different index")
@@ -157,7 +156,7 @@ package struct TreeChecker {
         report("\(path) expired \(end - event.seen) us early, in change \(event.index)")
     }
 
-    // MARK: questions and refusals
+    // MARK: reads and errors
 
     private mutating func checkReads(
         _ reads: inout ArraySlice<(index: Int64, call: TreeHistory.Call)>, through index: Int64
@@ -173,7 +172,7 @@ package struct TreeChecker {
         }
     }
 
-    /// Whether the state as it is explains the answer to a call that changed nothing.
+    /// Whether the model's current state explains the response to a call that changed nothing.
     private func matchesModel(_ call: TreeHistory.Call) throws(JSONError) -> Bool {
         let key = model.keys[call.path]
         let isDirectory = model.directories.contains(call.path)
@@ -195,9 +194,9 @@ package struct TreeChecker {
 
     // MARK: order and waits
 
-    /// What began after the end of another call comes after it.
+    /// Checks that a call that began after another completed is ordered after it.
     private mutating func checkOrder() {
-        // Questions stand behind the change whose index they show.
+        // A read or an error is ordered just after the change whose index it reports.
         let known = history.calls.compactMap { call -> (position: Int64, call: TreeHistory.Call)? in
             if case .read(isLocal: true) = call.request { return nil }
             switch call.outcome {
@@ -218,7 +217,7 @@ package struct TreeChecker {
                 return report("\(Self.text(call)) violates the real-time order of calls")
             }
         }
-        // An answer to a change is the change.
+        // The response to a write must equal the recorded event at its index.
         for call in history.calls where call.changes {
             guard case .answered(let index, let body) = call.outcome else { continue }
             let first = history.events.first?.index ?? 0
@@ -230,7 +229,7 @@ package struct TreeChecker {
         }
     }
 
-    /// Whoever waits is told the first change that concerns it.
+    /// Checks that each wait received the first matching event.
     private mutating func checkWaits() {
         guard let first = history.events.first?.index else { return }
         for wait in history.waits {
@@ -251,12 +250,12 @@ package struct TreeChecker {
 }
 
 extension TreeHistory.Call {
-    /// Whether it is to change anything.
+    /// Whether the call is a write.
     var changes: Bool {
         if case .read = request { false } else { true }
     }
 
-    /// Whether it explains that something is gone.
+    /// Whether this call can explain the deletion of `path` in `event`.
     fileprivate func mayHaveRemoved(_ path: String, by event: TreeHistory.Event) -> Bool {
         guard request == .delete || request == .clear, path == self.path, invoked <= event.seen
         else { return false }
@@ -267,7 +266,7 @@ extension TreeHistory.Call {
         }
     }
 
-    /// Whether it explains a change.
+    /// Whether this call can explain a write at `path` with `action`.
     fileprivate func mayHaveStored(_ value: String, at path: String, as action: String) -> Bool {
         switch outcome {
         case .refused, .undelivered: return false
@@ -285,7 +284,7 @@ extension TreeHistory.Call {
 }
 
 extension TreeHistory.Wait {
-    /// Whether it is to be told an event.
+    /// Whether the event matches this wait.
     fileprivate func concerns(_ event: TreeEventText) -> Bool {
         guard let node = event.node else { return false }
         if node.key == path { return true }

@@ -1,22 +1,21 @@
-// TreeModel.swift: the tree of API v2 as its guide describes it, as simple as can be.
-// Belongs here: what a change makes of it. Never here: which changes there were (TreeChecker.swift).
+// TreeModel.swift: a minimal reference model of the API v2 key tree, following etcd's v2 documentation.
+// Belongs here: the effect of a change. Never here: which changes occurred (TreeChecker.swift).
 
 /// Keys and directories at one index.
 struct TreeModel {
-    /// A key.
     struct Key: Equatable {
         var value: String
         var created: Int64
         var modified: Int64
-        /// Before this its time can't be over, in microseconds of virtual time; nil: it lives for ever.
+        /// The earliest allowed expiry, in microseconds of virtual time; nil if the key has no TTL.
         var expiresAt: UInt64?
     }
 
-    // Looked up by path, sorted where they are listed.
+    // Indexed by path; listings are sorted to stay deterministic.
     private(set) var keys: [String: Key] = [:]
     private(set) var directories: Set<String> = [""]
 
-    /// The directories above a path, but for the root.
+    /// The ancestor directories of a path, excluding the root.
     private static func ancestors(_ path: String) -> [String] {
         var found: [String] = []
         for position in path.indices.dropFirst() where path[position] == "/" {
@@ -25,7 +24,6 @@ struct TreeModel {
         return found
     }
 
-    /// Whether a path lies in a directory.
     static func isDescendant(_ path: String, in directory: String) -> Bool {
         path.hasPrefix(directory + "/")
     }
@@ -42,7 +40,7 @@ struct TreeModel {
         directories = directories.filter { !Self.isDescendant($0, in: path) }
     }
 
-    /// The keys in a directory, by name.
+    /// The keys below a directory, sorted by path.
     func keys(in directory: String) -> [(path: String, key: Key)] {
         keys.filter { Self.isDescendant($0.key, in: directory) }.sorted { $0.key < $1.key }
             .map { (path: $0.key, key: $0.value) }

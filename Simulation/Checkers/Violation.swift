@@ -1,34 +1,33 @@
-// Violation.swift: a promise that was broken, told so that a human understands it.
-// Belongs here: the finding. Never here: how it was found (the checkers).
+// Violation.swift: a violated guarantee, with a human-readable explanation.
+// Belongs here: the violation and its kinds. Never here: detecting it (the checkers).
 
-/// One broken promise.
 package struct Violation: Hashable, Sendable, CustomStringConvertible {
-    /// Which promise; the raw value is the name that traces and ledgers use.
+    /// The guarantee that was violated; the raw value is its name in traces and ledgers.
     package enum Rule: String, Hashable, Sendable, CaseIterable {
-        /// A header's revision that cannot be: below 1, or beyond all that was begun.
+        /// An impossible header revision, either below 1 or higher than all calls together could create.
         case revisionRange = "revision-range"
         /// Two writes with one revision (G2).
         case revisionTwice = "revision-twice"
-        /// A write ordered before something that had ended when it began.
+        /// A write that is ordered before a call that completed before the write began.
         case realTime = "real-time"
-        /// A linearizable answer older than what was known when it was asked for (G7).
+        /// A linearizable response older than a revision that was known when the call began (G7).
         case stale
-        /// An answer that the store, in order of revisions, would not give.
+        /// A response that differs from the model's when revisions are replayed in order.
         case answer
         /// A revision that no call and no lease explains.
         case unexplained
-        /// The search for an explanation was given up: neither right nor wrong.
+        /// The search for an order was abandoned, so the result is inconclusive.
         case undecided
-        /// A call that was refused for no reason there could be.
+        /// A call that was rejected without a valid reason.
         case refusal
-        /// Something below the compacted revision was answered, or above it refused (R8, C1).
+        /// A request below the compacted revision succeeded, or one above it failed as compacted (R8, C1).
         case compaction
         case watchOrder = "watch-order"
         case watchDuplicate = "watch-duplicate"
         case watchMissing = "watch-missing"
-        /// An event that never happened, or not so.
+        /// An event that never happened, or whose content is wrong.
         case watchWrong = "watch-wrong"
-        /// One revision in several responses that are no fragments (W10).
+        /// One revision split over several responses that are not fragments (W10).
         case watchAtomic = "watch-atomic"
         case watchFilter = "watch-filter"
         case watchPrevious = "watch-previous"
@@ -38,17 +37,17 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case watchResume = "watch-resume"
         case leaseEarly = "lease-early"
         case leaseLate = "lease-late"
-        /// Keys of one lease that vanish in several revisions (L2).
+        /// The keys of one lease were deleted in several revisions (L2).
         case leaseTorn = "lease-torn"
-        /// A lease that is gone though it must live.
+        /// A lease was reported missing while it had to be alive.
         case leaseLost = "lease-lost"
-        /// A lease that is used though it is gone.
+        /// A lease was used successfully while it did not exist.
         case leaseDead = "lease-dead"
-        /// A lease of which other times are told than were asked for, or can be left.
+        /// A reported TTL differs from the requested one, or the remaining TTL is too high.
         case leaseTime = "lease-time"
-        /// A user was served without permission, or refused with one (A5-A8).
+        /// A user was allowed without permission, or denied despite having it (A5-A8).
         case access
-        /// API v2 answered, ended a key or told of a change against its guide.
+        /// An API v2 response, expiry or event contradicts etcd's v2 documentation.
         case tree
         /// An acknowledged write that the final content does not show.
         case durability

@@ -1,9 +1,7 @@
-// WatchChecker.swift: whether each watch saw every change it wanted, once, in order and whole.
-// Belongs here: going through attempts and receipts. Never here: comparing one revision's events
-// (WatchComparison.swift).
-// Source: Rules.md W1 to W19. The truth is the linearized history.
+// WatchChecker.swift: checks that each watch received every matching event once, in order, and in whole revisions.
+// Belongs here: iterating over attempts and responses. Never here: one revision's events (WatchComparison.swift).
+// Source: Rules.md W1 to W19. The linearized history is the reference.
 
-/// Judges all watches of a history.
 package struct WatchChecker {
     private let linearization: Linearization
     private let compactions: CompactionTimes
@@ -13,7 +11,7 @@ package struct WatchChecker {
         compactions = CompactionTimes(history: linearization.history)
     }
 
-    /// All violations, by watch.
+    /// Returns all violations, grouped by watch.
     package func check() -> [Violation] {
         linearization.history.watches.flatMap { watch -> [Violation] in
             var walk = Walk(watch: watch, linearization: linearization, compactions: compactions)
@@ -22,28 +20,27 @@ package struct WatchChecker {
         }
     }
 
-    /// One watch, from its first attempt to its last.
+    /// The state of checking one watch across all its attempts.
     private struct Walk {
         let watch: Watch
         let linearization: Linearization
         let compactions: CompactionTimes
         let comparison: WatchComparison
         var violations: [Violation] = []
-        /// Every wanted change below this has arrived, or was reported missing; 0 while unknown.
+        /// Every matching event below this revision has arrived or been reported missing; 0 while unknown.
         var next: Int64 = 0
-        /// The first revision that the attempt wants; 0 for "from now".
+        /// The start revision of the current attempt; 0 for "from now".
         var start: Int64 = 0
-        /// A watch "from now" may begin here or later, until something tells where it began.
+        /// The earliest revision at which a watch "from now" may start; nil once a response shows the actual start.
         var floor: Int64?
         var lastRevision: Int64 = 0
         var progressed: Int64 = 0
         var isCreated = false
         var isCanceled = false
-        /// The client has asked for the end of this attempt.
         var isCancelRequested = false
-        /// The first revision that a client may resume from after compaction overtook it.
+        /// The highest revision that the next attempt may start from, given the events received and any compaction.
         var resumeFrom: Int64 = 0
-        /// Events of a revision of which more may come in the next fragment.
+        /// Events of a revision that may continue in the next fragment.
         var held: [WatchEvent] = []
 
         init(watch: Watch, linearization: Linearization, compactions: CompactionTimes) {
@@ -132,14 +129,15 @@ package struct WatchChecker {
             }
         }
 
-        /// The stream broke between two fragments of a revision: it is wanted again as a whole, and all before it came.
+        /// Handles a stream that broke between fragments; earlier revisions must be complete, and this one is due
+        /// again.
         mutating func processPartial(of revision: Int64) {
             guard revision > next else { return }
             checkNoneMissing(through: revision - 1, .watchMissing, "before a part of \(revision)")
             next = revision
         }
 
-        /// Takes all events of a revision that came in one response.
+        /// Checks the complete group of events received for one revision.
         mutating func process(_ group: [WatchEvent], of revision: Int64, at time: UInt64) {
             if let low = floor {
                 // The first event shows where a watch "from now" began.
@@ -216,7 +214,7 @@ package struct WatchChecker {
             resumeFrom = max(resumeFrom, compacted)
         }
 
-        /// Reports the first wanted change that has not arrived.
+        /// Reports the first matching event up to `revision` that has not arrived.
         mutating func checkNoneMissing(
             through revision: Int64, _ rule: Violation.Rule, _ when: String
         ) {

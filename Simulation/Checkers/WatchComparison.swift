@@ -1,8 +1,8 @@
-// WatchComparison.swift: the events of one revision against what the store changed.
+// WatchComparison.swift: compares the events received for one revision with the model's changes.
 // Belongs here: one watch, one revision. Never here: the order of revisions (WatchChecker.swift).
 // Source: Rules.md W8, W9, W10, D3, T3.
 
-/// Compares events of one watch with the truth.
+/// Compares the events of one watch with the linearized history.
 struct WatchComparison {
     let watch: Watch
     let linearization: Linearization
@@ -16,7 +16,7 @@ struct WatchComparison {
         wanted = linearization.store.keys.numbers(in: watch.span)
     }
 
-    /// The events that the watch wants of a revision, in order, without what was there before.
+    /// The events that the watch should receive for a revision, in order and without previous values.
     func expected(at revision: Int64) -> [WatchEvent] {
         var events: [WatchEvent] = []
         for change in linearization.store.changes(of: revision) where wanted.contains(change.key) {
@@ -26,7 +26,7 @@ struct WatchComparison {
         return events
     }
 
-    /// Whether all of these are events that the watch wants.
+    /// Whether every event in `group` is expected at `revision`.
     func wants(_ group: [WatchEvent], _ revision: Int64) -> Bool {
         let all = expected(at: revision).map(\.change)
         return group.allSatisfy { all.contains($0.change) }
@@ -47,7 +47,7 @@ struct WatchComparison {
         }
     }
 
-    /// Compares all events that came of a revision.
+    /// Compares the events received for a revision with the expected ones.
     func compare(_ group: [WatchEvent], revision: Int64, at time: UInt64) -> [Violation] {
         let expected = expected(at: revision)
         if group.map(\.change) != expected.map(\.change) {
@@ -82,7 +82,7 @@ struct WatchComparison {
         return violations
     }
 
-    /// Whether an event did happen, but outside the span or against a filter.
+    /// Whether an event did happen, but is outside the watched span or excluded by a filter.
     private func isUnwanted(_ event: WatchEvent, _ revision: Int64) -> Bool {
         let changes = linearization.store.changes(of: revision)
         guard changes.contains(where: { self.event($0).change == event.change }) else {
@@ -105,7 +105,7 @@ struct WatchComparison {
             before = linearization.store.keyValue(key, version)
         }
         guard event.previous != before else { return nil }
-        // Compaction may have eaten it before the event was sent.
+        // The previous value may have been compacted before the event was sent.
         if event.previous == nil, let begun = compactions.begun(by: time), begun > revision - 1 {
             return nil
         }

@@ -1,11 +1,10 @@
-// WatchEvidence.swift: what the watches, if they are right, tell of every revision.
-// Belongs here: changes seen, and spans of which all were seen. Never here: judging watches.
-// Why: where guesses remain, the one that agrees with the watches comes first; only if there is
-// none, the watches are judged by what the calls alone allow.
+// WatchEvidence.swift: the contents of each revision according to the watches, assuming that they are correct.
+// Belongs here: observed changes, and the ranges that watches fully cover. Never here: checking watches.
+// Why: the replay prefers guesses that agree with the watches, and falls back to calls alone only if there are none.
 
 /// Changes by revision as watches report them.
 struct WatchEvidence {
-    /// All changes of these keys from one revision to another were shown.
+    /// A range of keys and revisions in which a watch delivered every change that passes its filters.
     private struct Coverage {
         let keys: Range<Int>
         let noPut: Bool
@@ -14,13 +13,13 @@ struct WatchEvidence {
         var through: Int64
     }
 
-    /// What became of a key.
+    /// The observed state of a key after a change.
     enum Observation: Equatable {
         case item(KeyValue)
         case deleted
     }
 
-    /// By revision, what was seen of which key.
+    /// The observed changes, by revision and then key number.
     private var observations: [Int64: [Int: Observation]] = [:]
     private var coverages: [Coverage] = []
     private let keyCount: Int
@@ -53,7 +52,7 @@ struct WatchEvidence {
         if let item = event.previous { observations[item.modRevision, default: [:]][key] = .item(item) }
     }
 
-    /// The revisions of which an attempt shows everything, if it is right.
+    /// The first and last revision that an attempt covers completely; nil if there is none.
     private static func covered(_ attempt: WatchAttempt) -> (Int64, Int64)? {
         var from = attempt.startRevision
         var through: Int64 = 0
@@ -71,7 +70,7 @@ struct WatchEvidence {
         return from <= through ? (from, through) : nil
     }
 
-    /// Joins covers of the same keys that meet: most watches watch one of few spans for long.
+    /// Merges adjoining coverages of the same keys, which shrinks the list because watches share few spans.
     private mutating func merge() {
         func order(_ coverage: Coverage) -> (Int, Int, Int, Int64) {
             let filters = (coverage.noPut ? 1 : 0) + (coverage.noDelete ? 2 : 0)
@@ -90,7 +89,7 @@ struct WatchEvidence {
         coverages = merged
     }
 
-    /// Whether all changes of a revision are known: then every cause that fits does the same.
+    /// Whether all changes of a revision are known, so that every fitting candidate has the same effect.
     func determines(_ revision: Int64) -> Bool {
         coverages.contains {
             $0.keys == 0..<keyCount && !$0.noPut && !$0.noDelete && $0.from <= revision

@@ -1,25 +1,24 @@
-// WriterIndex.swift: which call alone can have put a value, and which puts are known by their revision.
-// Belongs here: what the calls themselves tell. Never here: what was seen (GapEvidence.swift).
-// Why: clients that never put a value twice make lost answers easy to place.
+// WriterIndex.swift: maps unique values to the calls that put them, and keys to the revisions of acknowledged puts.
+// Belongs here: facts from the writes themselves. Never here: facts from reads and watches (GapEvidence.swift).
+// Why: a unique value identifies its write even if the response was lost.
 
-/// The calls behind values and revisions.
 struct WriterIndex {
     private struct WrittenValue: Hashable {
         let key: Int
         let value: [UInt8]
 
-        // The bytes at once: those of an array would be hashed one by one.
+        // Hash the bytes in bulk; `Array` would hash them one at a time.
         func hash(into hasher: inout Hasher) {
             hasher.combine(key)
             value.withUnsafeBytes { hasher.combine(bytes: $0) }
         }
     }
 
-    /// The place of the one lost call that puts a value; -1 for several calls.
+    /// The history index of the call with an unknown outcome that puts each value; -1 if several calls put it.
     private var positions: [WrittenValue: Int] = [:]
-    /// Keys that somebody puts without a value: theirs outlive their revision.
+    /// For each key, whether any put uses `ignoreValue`, which carries a value into a later revision.
     private var hasIgnoreValuePut: [Bool] = []
-    /// By key, the revisions of answered puts, in order.
+    /// For each key, the sorted revisions of its acknowledged puts.
     private var revisions: [[Int64]] = []
 
     init() {}
@@ -51,16 +50,16 @@ struct WriterIndex {
         for key in revisions.indices { revisions[key].sort() }
     }
 
-    /// The place of the lost call that alone can have put what was seen; nil if none can be told.
+    /// The history index of the only call that can have put `item`, if that call's outcome is unknown.
     func writer(of item: KeyValue, at key: Int) -> Int? {
-        // A put that keeps the value is not the first of its key.
+        // Version 1 cannot come from an `ignoreValue` put, which needs an existing key.
         guard !positions.isEmpty, !hasIgnoreValuePut[key] || item.version == 1,
             let position = positions[WrittenValue(key: key, value: item.value)], position >= 0
         else { return nil }
         return position
     }
 
-    /// How many answered puts of a key have a revision between two others.
+    /// Counts the acknowledged puts of a key strictly between two revisions.
     func puts(of key: Int, after low: Int64, before high: Int64) -> Int {
         max(0, count(key, below: high) - count(key, below: low + 1))
     }
@@ -75,7 +74,7 @@ struct WriterIndex {
         return low
     }
 
-    /// Goes through the puts of a call; with an answer, of the path that was taken.
+    /// Visits the puts of a request; given a response, only those of the branch taken.
     private static func forEachPut(
         _ request: Request, _ body: ResponseBody?, _ visit: (Put) -> Void
     ) {

@@ -1,6 +1,5 @@
-// AdminClient.swift: the administrator of the users: founds them, gives and takes permissions, switches checking.
-// Belongs here: what it asks, one change at a time, each until it is known to be made. Never here: whether users were
-// served rightly (Checkers/GrantChecker.swift).
+// AdminClient.swift: a client that creates users, grants and revokes permissions, and toggles authentication.
+// Belongs here: its requests, each retried until applied. Never here: checking access (Checkers/GrantChecker.swift).
 
 @testable import Calls
 @testable import EtcdResponses
@@ -13,10 +12,10 @@ final class AdminClient: SimulatedClient {
     private let users: [UserClient]
     private var isStopped = false
     private(set) var isBusy = false
-    /// Permissions that are given and not taken away, oldest first.
+    /// Indexes of the grants that have not been revoked, oldest first.
     private var held: [Int] = []
 
-    /// The most permissions that are in force at a time.
+    /// The maximum number of grants in effect at a time.
     private static let heldMax = 8
 
     init(world: World, workload: Workload, users: [UserClient]) {
@@ -93,7 +92,7 @@ final class AdminClient: SimulatedClient {
             world.clients.grants.grants[number].revokedRevision = applied.revision
             scheduleNext()
         }
-        // Now of all times it is used.
+        // Make the user's requests race with the revocation.
         users[grant.user].useBeforeRevoke(number)
     }
 
@@ -109,23 +108,23 @@ final class AdminClient: SimulatedClient {
     private func disable() {
         world.clients.grants.authDisabledPeriods.append((world.now.microseconds, nil, 0))
         change(.authDisable, []) { [self] applied in
-            // One that was lost may arrive whenever it likes: nothing is certain from here on.
+            // A lost attempt to disable may still arrive at any time, so leave authentication off.
             guard !applied.isRepeated else { return scheduleNext() }
             enable()
         }
     }
 
-    // MARK: asking
+    // MARK: requests
 
-    /// How a change became known to be made.
+    /// The result of an auth change that is known to have been applied.
     private struct AppliedChange {
-        /// The revision that its answer names; nil: it had been made before.
+        /// The revision in the response; nil if an earlier attempt had already applied the change.
         let revision: Int64?
-        /// An earlier attempt had an unknown end.
+        /// Whether an earlier attempt had an unknown outcome.
         let isRepeated: Bool
     }
 
-    /// Asks until the change is known to be made.
+    /// Retries a request until the change is known to have been applied.
     private func change(
         _ method: Method, _ message: [UInt8], isRepeated: Bool = false,
         _ done: @escaping (AppliedChange) -> Void

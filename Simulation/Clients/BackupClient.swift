@@ -1,5 +1,5 @@
-// BackupClient.swift: an operator who takes backups of the whole store while others write.
-// Belongs here: asking, and that each backup is one state of the store. Never here: how members send it (Services/API).
+// BackupClient.swift: a client that takes snapshots of the store while other clients write.
+// Belongs here: requesting snapshots, checking their consistency. Never here: serving them (Services/API).
 // Source: Rules.md M8: chunks of whole pages, then the SHA-256 of all of them.
 
 @testable import EtcdResponses
@@ -7,7 +7,7 @@
 @testable import Etcd
 @testable import Storage
 
-/// Takes one backup after the other, each from any member.
+/// Takes backups one at a time, each from a random member.
 final class BackupClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let workload: Workload
@@ -15,7 +15,7 @@ final class BackupClient: SimulatedClient {
     private var isStopped = false
     private(set) var isBusy = false
 
-    /// A backup takes a moment, but a member that stalls never ends it.
+    /// Backups are quick, but a stalled member would never finish one.
     private static let timeoutMicroseconds: UInt64 = .seconds(20)
 
     init(world: World, number: Int, workload: Workload) {
@@ -68,16 +68,16 @@ final class BackupClient: SimulatedClient {
     }
 }
 
-/// Adds up the pages of a backup, as the store does for each of its states.
+/// Computes the database hash of a backup in the same way as the store does for each committed state.
 struct BackupChecksum {
     /// XOR of the hashes of all pages.
     private(set) var databaseHash: UInt64 = 0
     private(set) var pageCount: UInt32 = 0
-    /// The checksum at the end came, and was that of the pages.
+    /// Whether the trailing SHA-256 arrived and matched the pages.
     private(set) var isComplete = false
     private let digest = SHA256()
 
-    /// Adds what a message has: pages, or in the last one the checksum.
+    /// Adds the payload of one response, which is whole pages or, in the last response, the checksum.
     mutating func add(_ blob: [UInt8]) {
         guard blob.count % PageLimits.pageBytes == 0 else {
             isComplete = blob == digest.finish()

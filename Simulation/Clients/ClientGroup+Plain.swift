@@ -1,29 +1,29 @@
-// ClientGroup+Plain.swift: calls of any method by its path, for clients of services that no history knows.
-// Belongs here: the public form. Never here: the call itself (ClientGroup.swift).
+// ClientGroup+Plain.swift: calls any gRPC method by its path, for services that the history does not model.
+// Belongs here: the public API. Never here: the call itself (ClientGroup.swift).
 
 @testable import Calls
 @testable import Etcd
 
-/// How a plain call ended.
+/// The result of a call that is not recorded in the history.
 public enum PlainReply: Equatable, Sendable {
-    /// The bytes of the answer's message.
+    /// The encoded response.
     case message([UInt8])
-    /// The status of a call that failed, by gRPC's number for it.
+    /// The call failed with this gRPC status code and message.
     case failure(code: Int, text: String)
-    /// The client gave up: it will never know.
+    /// The client timed out, so the outcome is unknown.
     case timeout
 }
 
 extension ClientGroup {
-    /// Calls a unary method past the history, for instance one of the Lock service.
+    /// Calls a unary method, such as one of the Lock service, without recording it in the history.
     ///
-    /// What it changes is held against the store unless `World.judges` says otherwise.
+    /// The checkers report the call's writes as unexplained unless `World.checkScope` disables that check.
     ///
     /// - Parameters:
-    ///   - machine: whom it asks, from 0 on.
-    ///   - path: of the method, as `/v3lockpb.Lock/Lock`.
-    ///   - message: the request in protobuf's format.
-    ///   - timeout: after so many microseconds the client gives up.
+    ///   - machine: the index of the target machine.
+    ///   - path: the method's path, such as `/v3lockpb.Lock/Lock`.
+    ///   - message: the protobuf-encoded request.
+    ///   - timeout: the deadline, in microseconds from now.
     ///   - end: called once.
     public func ask(
         _ machine: Int, path: String, message: [UInt8], timeout: UInt64,

@@ -1,27 +1,26 @@
-// ClientGroup.swift: all clients of a world, their calls, and what operators ask for.
-// Belongs here: starting and stopping clients, connections. Elsewhere: ClientLinks.swift (clients that stall, ways
-// that are cut). Never here: what each kind does (KVClient and others).
+// ClientGroup.swift: the clients of a world, their calls, and the recorded history.
+// Belongs here: starting and stopping clients, connections. Never here: client pauses and partitions
+// (ClientLinks.swift), the behavior of each kind of client (KVClient.swift and others).
 
 @testable import Calls
 @testable import Etcd
 @testable import Member
 
-/// One client's behaviour; it plans its next step itself.
+/// The behavior of one client, which schedules its own steps.
 public protocol SimulatedClient: AnyObject {
-    /// Begins.
+    /// Schedules the client's first step.
     func start()
-    /// Asks for nothing new from now on.
+    /// Stops the client from starting new operations.
     func stop()
-    /// Whether an operation of it is under way.
+    /// Whether the client has an operation in flight.
     var isBusy: Bool { get }
 }
 
 /// The clients of one world.
 public final class ClientGroup {
-    /// Who asks whether a healed cluster serves.
+    /// The client number of the probes that check whether a healed cluster serves requests.
     static let prober = 1000
-    /// How long a client waits for the word that its operation was left out: those that never think would ask again
-    /// at the same moment, for ever.
+    /// Delays the rejection of an excluded operation, so that a client without think time cannot loop at one instant.
     private static let refusalMicroseconds: UInt64 = .milliseconds(10)
 
     unowned(unsafe) let world: World
@@ -29,21 +28,20 @@ public final class ClientGroup {
     private(set) var clients: [any SimulatedClient] = []
     private var calls: [SimulatedCall] = []
     private var sweepAt = 256
-    /// What clients asked, were told and saw.
+    /// The clients' requests, responses and watch events.
     public internal(set) var history = History()
-    /// Since when keep-alives can have been answered, see `LeaseTerms`.
+    /// The values for `LeaseTerms.earliestResponseTimes`.
     private(set) var earliestResponseTimes: [Int: UInt64] = [:]
-    /// Permissions, and what users asked for under them.
     var grants = GrantHistory()
-    /// What concerns API v2.
+    /// The history of API v2.
     var tree = TreeHistory()
-    /// Revisions of compactions that leaders may have begun by themselves.
+    /// The revisions of automatic compactions that leaders may have begun.
     private var autoCompactions: [Int64] = []
-    /// Operations that ended with an answer.
+    /// The number of operations that succeeded.
     private(set) var completedCount = 0
-    /// Operations that clients began, but for the prober's; those that are left out of the run, too.
+    /// The number of operations begun, including those excluded from the run but not the prober's.
     private(set) var startedCount = 0
-    /// The newest revision that any client has heard of.
+    /// The newest revision that any client has seen.
     public private(set) var newestRevision: Int64 = 0
     lazy var operators = Operators(world: world)
 
@@ -52,7 +50,7 @@ public final class ClientGroup {
         links = ClientLinks(world: world)
     }
 
-    /// Makes the clients of the setup's workloads.
+    /// Creates and starts the clients of the setup's workloads.
     func begin() {
         add(WatchClient(observing: world, number: 0))
         for workload in world.setup.workloads {
@@ -94,7 +92,7 @@ public final class ClientGroup {
         add(AdminClient(world: world, workload: workload, users: users))
     }
 
-    /// Adds a client, which begins at once.
+    /// Adds a client and starts it immediately.
     public func add(_ client: any SimulatedClient) {
         clients.append(client)
         links.begin(client)
@@ -105,17 +103,17 @@ public final class ClientGroup {
 
     func stop() { clients.forEach { $0.stop() } }
 
-    /// Chance that is a client's own: what it draws changes nothing for others.
+    /// Returns a separate PRNG stream for a client, so that its draws do not affect other clients.
     func random(of client: Int) -> RandomStream {
         RandomStream(seed: world.setup.seed, .clients, number: UInt64(client + 1) << 32)
     }
 
-    /// Watches must have heard of everything up to a revision.
+    /// Requires every watch to have received all events up to `revision`.
     func requireRevision(_ revision: Int64) {
         for case let client as WatchClient in clients { client.requireRevision(revision) }
     }
 
-    /// All watches ask how far they have seen everything.
+    /// Makes every watch request a progress notification.
     func requestProgress(reaching revision: Int64) {
         for case let client as WatchClient in clients {
             client.requestProgress(reaching: revision)
@@ -127,22 +125,22 @@ public final class ClientGroup {
         clients.reduce(0) { $0 + (($1 as? WatchClient)?.position ?? 0) }
     }
 
-    /// Whether a watch was not told yet.
+    /// Whether any watch is still waiting for the response to a progress request.
     var awaitsProgress: Bool {
         clients.contains { ($0 as? WatchClient)?.awaitsProgress ?? false }
     }
 
-    /// Watches that want to be told of progress from time to time wait for the next time.
+    /// Makes the watches with periodic progress notifications wait for the next one.
     func expectProgressNotification() {
         for case let client as WatchClient in clients { client.expectProgressNotification() }
     }
 
-    /// Whether one of them still waits.
+    /// Whether any watch is still waiting for a periodic progress notification.
     var awaitsProgressNotification: Bool {
         clients.contains { ($0 as? WatchClient)?.awaitsProgressNotification ?? false }
     }
 
-    /// The world is over: lets go of its calls, which hold clients and processes, and of the clients.
+    /// Breaks the reference cycles among calls, clients and processes when the world is torn down.
     func release() {
         calls.forEach { $0.abandon() }
         calls.removeAll()
@@ -150,14 +148,13 @@ public final class ClientGroup {
         links.release()
     }
 
-    /// Whether any operation is under way.
     var isBusy: Bool { clients.contains { $0.isBusy } }
 
     // MARK: calls
 
-    /// Opens a call on a member; without a token it is the administrator's.
+    /// Opens a call on a member; without a token, the call authenticates as root.
     ///
-    /// - Parameter needsLeader: the client wants its stream to end where there is no leader.
+    /// - Parameter needsLeader: whether the stream must be canceled when the member has no leader.
     func call(
         _ machine: Int, _ method: Method, _ message: [UInt8], token: String? = nil,
         needsLeader: Bool = false, onMessage: @escaping ([UInt8]) -> Void,
@@ -175,7 +172,7 @@ public final class ClientGroup {
         return call
     }
 
-    /// Calls a unary method; the end comes once, with the message if there was one.
+    /// Calls a unary method, and calls `end` exactly once with the response, error or timeout.
     func ask(
         _ machine: Int, _ method: Method, _ message: [UInt8], timeout: UInt64, token: String? = nil,
         _ end: @escaping (Reply) -> Void
@@ -201,42 +198,42 @@ public final class ClientGroup {
         }
     }
 
-    /// All that a client has under way with some machines breaks.
+    /// Resets all of a client's calls to the given machines.
     func breakConnections(of client: Int, with machines: [Int]) {
         for call in calls where call.owner == client && machines.contains(call.machine) {
             call.reset()
         }
     }
 
-    /// A process is gone: its calls break.
+    /// Fails the calls of a process that has exited.
     func processEnded(_ process: MemberProcess) {
         for call in calls where call.isTaken(by: process) { call.connectionLost() }
     }
 
-    /// A process is about to stop: it ends the calls that would go on for ever.
+    /// Cancels the streaming calls of a process that is shutting down.
     func endStreams(on process: MemberProcess) {
         for call in calls where call.isTaken(by: process) { call.endStream() }
     }
 
-    /// Whether a process has open watches whose clients asked for a leader.
+    /// Whether a process has open watches that require a leader.
     func hasWatches(needingLeaderOn process: MemberProcess) -> Bool {
         calls.contains {
             $0.needsLeader && $0.method == .watch && $0.isOpen && $0.isTaken(by: process)
         }
     }
 
-    /// Whether a process still has calls to answer.
+    /// Whether a process still has open calls.
     func hasCalls(on process: MemberProcess) -> Bool {
         calls.contains { $0.isTaken(by: process) && $0.isOpen }
     }
 
-    /// Asks a machine under the eyes of the history, so that the simulator's checkers judge the answer too.
+    /// Sends a request and records it in the history, so that the checkers verify the response.
     ///
     /// - Parameters:
-    ///   - client: who asks, as violations and the trace name it; those of scenarios count from 0.
-    ///   - machine: whom it asks, from 0 on; any member takes any request.
-    ///   - timeout: after so many microseconds the client gives up, and will never know what became of the call.
-    ///   - done: called once, with what the client learns.
+    ///   - client: the client's number in violations and the trace; a scenario's own clients count from 0.
+    ///   - machine: the index of the target machine; any member accepts any request.
+    ///   - timeout: the microseconds after which the client gives up and the outcome is unknown.
+    ///   - done: called once with the outcome.
     public func run(
         _ client: Int, _ machine: Int, _ request: Request, timeout: UInt64,
         _ done: @escaping (Operation.Outcome) -> Void
@@ -244,16 +241,14 @@ public final class ClientGroup {
         run(client, machine, request, message: nil, timeout: timeout, token: nil, done)
     }
 
-    /// The same with what only the simulator's own clients need.
-    ///
-    /// - Parameter message: what is sent, where that says more than the request.
+    /// Sends and records a request, with an auth token or an encoded `message` that has fields that `Request` lacks.
     func run(
         _ client: Int, _ machine: Int, _ request: Request, message: [UInt8]? = nil, timeout: UInt64,
         token: String? = nil, _ done: @escaping (Operation.Outcome) -> Void
     ) {
         links.note(client)
         guard isPartOfRun(client) else {
-            // No member ever hears of it, so the history does not either.
+            // The request never reaches a member, so it is not recorded in the history.
             return world.schedule(after: Self.refusalMicroseconds) { [self] in
                 done(.refused(at: world.now.microseconds, .other("excluded from the run")))
             }
@@ -282,7 +277,7 @@ public final class ClientGroup {
         }
     }
 
-    /// Notes a compaction that a leader begins by itself, before anybody can see what it does.
+    /// Records an automatic compaction in the history, before any client can observe its effect.
     func noteCompaction(at revision: Int64, on node: SimulatedNode) {
         guard !autoCompactions.contains(revision) else { return }
         autoCompactions.append(revision)
@@ -296,11 +291,10 @@ public final class ClientGroup {
                 member: node.identity.memberID, invoked: world.now.microseconds, request: request))
     }
 
-    /// The earliest time at which a leader can have given the answer to a keep-alive that arrives now; nil if nothing
-    /// more is known than when the client asked.
+    /// The earliest time at which the leader can have sent the keepalive response that arrives now; nil if unknown.
     ///
-    /// So it is where the member had to ask another one, was paused, or was elected meanwhile: the answer may have
-    /// waited on its way for as long, and the next leader counts from its election.
+    /// The time is unknown if the member forwarded the request, was paused, or an election occurred meanwhile. The
+    /// response may then have been delayed in transit, and a new leader counts the TTL from its election.
     private func earliestResponseTime(of machine: Int, requestedAt: Moment) -> UInt64? {
         let node = world.nodes[machine]
         guard world.lastElectionTime < requestedAt, node.pausedUntil <= requestedAt, links.isUndisturbed(since: requestedAt),
@@ -314,14 +308,14 @@ public final class ClientGroup {
         return now - min(now, delay)
     }
 
-    /// Counts an operation that a client begins; false if it is left out.
+    /// Counts an operation that a client begins; returns false if the run excludes it.
     private func isPartOfRun(_ client: Int) -> Bool {
         guard client != Self.prober else { return true }
         defer { startedCount += 1 }
         return world.change.keepsOperation(startedCount)
     }
 
-    /// What the trace calls an operation that a client has just begun: with what `--only` names it by.
+    /// The trace's title for an operation that has just begun, including its index for `--only`.
     private func title(of request: Request, by client: Int) -> String {
         let text = Describe.request(request)
         return client == Self.prober ? text : "operations=\(startedCount - 1) \(text)"
@@ -362,7 +356,7 @@ public final class ClientGroup {
         }
     }
 
-    /// Renews on a stream of its own, which the client leaves with the first answer.
+    /// Sends a keepalive on a new stream, which is canceled after the first response.
     private func keepAlive(
         _ machine: Int, _ message: [UInt8], timeout: UInt64, _ end: @escaping (Reply) -> Void
     ) {
@@ -391,10 +385,10 @@ public final class ClientGroup {
     func changeMembers() { operators.changeMembers() }
 }
 
-/// How a unary call ended.
+/// The result of a unary call.
 enum Reply {
     case message([UInt8])
     case status(RPCStatus)
-    /// The client gave up: it will never know.
+    /// The client timed out, so the outcome is unknown.
     case timeout
 }

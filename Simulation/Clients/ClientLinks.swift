@@ -5,27 +5,27 @@
 
 /// The effects of faults on a world's clients.
 final class ClientLinks {
-    /// What one client suffers.
+    /// The faults that currently affect one client.
     private struct ClientState {
-        /// As which it calls, in the history.
+        /// The client's number in the history.
         var name: Int?
         var pausedUntil = Moment.zero
-        /// What came while it stalled.
+        /// Callbacks that were deferred while the client was paused.
         var parked: [() -> Void] = []
         var slowUntil = Moment.zero
         var addedMicroseconds: UInt64 = 0
-        /// When its ways to machines are open again, by their places.
+        /// For each machine, when the partition from this client heals.
         var cutUntil: [Moment] = []
-        /// From when on answers come as soon as they usually do.
+        /// The time from which responses arrive with normal latency again.
         var disturbedUntil = Moment.zero
     }
 
     private unowned(unsafe) let world: World
-    /// Whether calls need to know their client: for such faults, and for the behaviors under a memory limit.
+    /// Whether calls track their client, which client faults and memory-limit scenarios need.
     private let isEnabled: Bool
-    /// By the order in which clients were added.
+    /// The state of each client, in the order in which the clients were added.
     private var states: [ClientState] = []
-    /// The client whose code runs; nil for everybody else's.
+    /// The client whose code is running; nil outside client code.
     private(set) var current: Int?
 
     init(world: World) {
@@ -34,36 +34,35 @@ final class ClientLinks {
             world.setup.memoryLimits != nil || world.setup.rules.contains { $0.keyword.affectsClients }
     }
 
-    /// How many clients there are to choose from.
     var count: Int { states.count }
 
-    /// Lets a new client begin.
+    /// Registers and starts a client.
     func begin(_ client: any SimulatedClient) {
         guard isEnabled else { return client.start() }
         states.append(ClientState())
         run(states.count - 1) { client.start() }
     }
 
-    /// Notes as which the client calls whose code runs.
+    /// Records the history number of the client whose code is running.
     func note(_ name: Int) {
         if let current { states[current].name = name }
     }
 
-    /// As which a client calls.
+    /// Returns a client's number in the history.
     func name(of client: Int) -> Int { states[client].name ?? client }
 
-    /// Runs code of a client, now or when it no longer stalls; of nobody at once.
+    /// Runs `body` as `client`, deferring it while that client is paused; runs it at once if `client` is nil.
     func run(_ client: Int?, _ body: @escaping () -> Void) {
         guard let client else { return body() }
         guard states[client].pausedUntil <= world.now else {
             return states[client].parked.append(body)
         }
-        // What came before goes first.
+        // Deferred callbacks run first, to preserve order.
         if !states[client].parked.isEmpty { resume(client) }
         perform(client, body)
     }
 
-    /// Runs code that is nobody's, though a client's called it.
+    /// Runs `body` outside any client's context, even if client code called it.
     func runWithoutClient<Result>(_ body: () -> Result) -> Result {
         let previous = current
         current = nil
@@ -85,7 +84,7 @@ final class ClientLinks {
         for body in waiting { perform(client, body) }
     }
 
-    /// When something gets through that is sent now, either way.
+    /// The arrival time of a message sent now between a client and a machine, in either direction.
     func arrival(_ client: Int?, _ machine: Int, after latency: UInt64) -> Moment {
         guard let client else { return world.now.after(microseconds: latency) }
         let state = states[client]
@@ -94,34 +93,33 @@ final class ClientLinks {
         return max(world.now, open).after(microseconds: latency + added)
     }
 
-    /// Whether the way between them is cut.
+    /// Whether the client is partitioned from the machine.
     func isCut(_ client: Int?, _ machine: Int) -> Bool {
         guard let client, states[client].cutUntil.indices.contains(machine) else { return false }
         return states[client].cutUntil[machine] > world.now
     }
 
-    /// Whether nothing has held up the client whose code runs, or its answers, since a moment.
+    /// Whether no fault has delayed the current client or its responses since `moment`.
     func isUndisturbed(since moment: Moment) -> Bool {
         current.map { states[$0].disturbedUntil < moment } ?? true
     }
 
     // MARK: faults
 
-    /// Has a client stall.
     func pause(_ client: Int, until end: Moment) {
         states[client].pausedUntil = max(states[client].pausedUntil, end)
         disturb(client, until: end)
         world.schedule(at: states[client].pausedUntil) { [self] in resume(client) }
     }
 
-    /// Has everything between a client and all machines take longer.
+    /// Adds latency between a client and all machines.
     func slow(_ client: Int, by microseconds: UInt64, until end: Moment) {
         states[client].slowUntil = end
         states[client].addedMicroseconds = microseconds
         disturb(client, until: end.after(microseconds: microseconds))
     }
 
-    /// Holds everything back between a client and some machines.
+    /// Partitions a client from some machines; messages are held until `end`, not dropped.
     func cut(_ client: Int, from machines: [Int], until end: Moment) {
         let missing = world.nodes.count - states[client].cutUntil.count
         states[client].cutUntil += Array(repeating: .zero, count: max(0, missing))
@@ -131,12 +129,12 @@ final class ClientLinks {
         disturb(client, until: end)
     }
 
-    /// - Parameter end: when the last thing gets through that was held up, but for the usual delay.
+    /// - Parameter end: when the last delayed message is released, excluding normal latency.
     private func disturb(_ client: Int, until end: Moment) {
         states[client].disturbedUntil = max(
             states[client].disturbedUntil, end.after(microseconds: SimulatedCall.latencyMax))
     }
 
-    /// The world is over: lets go of what never comes.
+    /// Drops the deferred callbacks when the world is torn down.
     func release() { states = [] }
 }

@@ -1,14 +1,14 @@
-// CompactClient.swift: a client that forgets old revisions now and then.
-// Belongs here: when, and how far. Never here: whether answers are right (Checkers/).
+// CompactClient.swift: a client that compacts the store at random intervals.
+// Belongs here: when to compact, and at which revision. Never here: checking responses (Checkers/).
 
 @testable import Etcd
 
-/// Compacts behind the newest revision that any client knows, or up to one that is not there yet.
+/// Compacts slightly behind the newest revision that any client has seen, or at a future revision.
 final class CompactClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let number: Int
     private let workload: Workload
-    /// Decides which answers wait until the rows are gone.
+    /// Chooses physical compactions and rewrites, without affecting the other clients' draws.
     private var random: RandomStream
     private var isStopped = false
     private(set) var isBusy = false
@@ -30,7 +30,7 @@ final class CompactClient: SimulatedClient {
         }
     }
 
-    /// Asks for another format, or for the defragmentation that replaces stale bases; no response is judged.
+    /// Requests a format change, or a defragmentation that replaces stale bases; the response is ignored.
     private func rewrite() {
         let version = random.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
         let request = FormatRequest.with { $0.version = version }
@@ -51,7 +51,7 @@ final class CompactClient: SimulatedClient {
         requestCompaction(for: revision)
     }
 
-    /// Asks again at once while the revision is not there: so the request comes with the writes that make it.
+    /// Compacts, retrying at once while the revision is in the future, to race with the writes that create it.
     private func requestCompaction(for revision: Int64) {
         var message = CompactionRequest()
         message.revision = revision

@@ -1,5 +1,5 @@
-// KVClient.swift: a client of the KV service, one operation after the other, on a member of its choice.
-// Belongs here: what it asks, when it changes members. Never here: what the answers should be (Checkers/).
+// KVClient.swift: a client of the KV service with one operation in flight at a time.
+// Belongs here: generating requests, switching members. Never here: checking responses (Checkers/).
 
 /// Puts, gets, deletes and transactions over a few keys.
 final class KVClient: SimulatedClient {
@@ -8,7 +8,7 @@ final class KVClient: SimulatedClient {
     private let keys: Int
     private let pause: UInt64
     private let size: UInt64
-    /// Of puts, reads, transactions and deletions.
+    /// The relative frequencies of puts, reads, transactions and deletes.
     private let weights: [UInt64]
     private var machine: Int
     private var count = 0
@@ -92,12 +92,12 @@ final class KVClient: SimulatedClient {
         return put
     }
 
-    /// Bytes so varied that they are stored as they are.
+    /// Returns bytes that are varied enough to be stored uncompressed.
     private static func noise(_ size: Int, _ count: Int) -> [UInt8] {
         (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
     }
 
-    /// The beginning of a text that belongs to a key, so that its versions resemble each other.
+    /// Returns a prefix of a pseudorandom text seeded by the key, so that the key's versions resemble each other.
     private static func text(_ size: Int, of key: [UInt8]) -> [UInt8] {
         var state = key.reduce(UInt32(1)) { $0 &* 31 &+ UInt32($1) }
         return (0..<size).map { _ in
@@ -142,7 +142,7 @@ final class KVClient: SimulatedClient {
             failure: [.range(inner()), .deleteRange(DeleteRange(KeySpan(name(second))))])
     }
 
-    /// A read inside a transaction is never of what its member happens to have.
+    /// Returns a read for use inside a transaction, which is never serializable.
     private func inner() -> RangeRead {
         var read = range()
         read.serializable = false

@@ -1,7 +1,7 @@
 // LeaseClient.swift: a client that keeps some keys under a lease for a while and then lets them expire.
-// Belongs here: what it asks, and when. Never here: whether answers are right (Checkers/).
+// Belongs here: its requests and their timing. Never here: checking responses (Checkers/).
 
-/// Grants a lease, hangs keys on it, renews it some times, and looks at the keys until they are gone.
+/// Repeatedly grants a lease, attaches keys, renews it a few times, and polls until the keys are deleted.
 final class LeaseClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let number: Int
@@ -42,7 +42,7 @@ final class LeaseClient: SimulatedClient {
         }
     }
 
-    /// The keys of this round begin with it.
+    /// The key prefix of the current round.
     private var prefix: String { "lease\(number).\(round)." }
 
     private static let keysMax = 3
@@ -50,7 +50,7 @@ final class LeaseClient: SimulatedClient {
     private func grant() {
         round += 1
         let ttl = Int64(world.clientRandom.within(1...max(1, workload["ttl"])))
-        // Mostly the server chooses the number.
+        // Usually let the server choose the lease ID.
         let isChosen = world.clientRandom.chance(percent: 30)
         let id = isChosen ? Int64(1_000_000 * (number + 1) + round) : 0
         ask(.leaseGrant(id: id, ttl: ttl)) { client, outcome in
@@ -61,7 +61,7 @@ final class LeaseClient: SimulatedClient {
             guard isChosen, client.world.clientRandom.chance(percent: 30) else {
                 return client.attach(id, ttl, left: keys)
             }
-            // Refused, unless its time is over already.
+            // Granting the same ID again must fail, unless the lease has already expired.
             client.ask(.leaseGrant(id: id, ttl: ttl)) { client, _ in
                 client.attach(id, ttl, left: keys)
             }
@@ -97,7 +97,7 @@ final class LeaseClient: SimulatedClient {
         }
     }
 
-    /// Looks until the keys are gone, or for a while.
+    /// Polls up to 20 times for the keys to expire, or sometimes revokes the lease instead.
     private func pollForExpiry(_ id: Int64, _ ttl: Int64, polls: Int) {
         guard polls < 20 else { return schedule(.milliseconds(500)) { $0.grant() } }
         if polls == 0, world.clientRandom.chance(percent: 15) {

@@ -14,32 +14,32 @@ import Storage
 ///
 /// Machines are numbered from 0, like pods.
 final class MembershipOperator {
-    /// The most members there are to be.
+    /// The maximum cluster size.
     static let machinesMax = 6
-    /// Whose pods the members are.
+    /// The name of the StatefulSet that the members belong to.
     private static let statefulSet = "n"
     static func podName(_ machine: Int) -> String { "\(statefulSet)-\(machine)" }
-    /// What a command waits for those that it asks, and between two rounds.
+    /// How long a command waits for responses, and between two rounds.
     private static let roundMicroseconds: UInt64 = .milliseconds(500)
-    /// How long a machine that is to stop waits until its member has left.
+    /// How long a terminating machine waits for its member to leave the cluster.
     private static let timeoutMicroseconds: UInt64 = .seconds(20)
 
     unowned(unsafe) let world: World
-    /// So many machines are to run, the first ones.
+    /// The desired replica count; the machines with lower indexes should run.
     private(set) var desiredCount: Int
-    /// Tells what the StatefulSet says from what it said before.
+    /// The StatefulSet's version, which orders its replica counts.
     private var version: Int64 = 1
     private let initialMembers: [Int]
-    /// A founder may have voted: whoever loses its disk from now on may take something with it.
+    /// Whether an initial member may have voted, after which losing a disk can lose Raft state.
     var mayHaveVoted = false
-    /// `martlet found` has said that there is a cluster.
+    /// Whether `martlet bootstrap` has reported that the cluster exists.
     private var isBootstrapped = false
     private var isScaling = false
     private var random: RandomStream
-    // What the members' tables said last.
+    // The latest state read from the members' tables.
     private var incarnation: UInt64 = 0
     private var known: (index: UInt64, rows: [MemberRow], desiredCount: Int) = (0, [], 0)
-    /// Numbers that were declared since then.
+    /// The replica counts declared since `known` was read.
     private var recentCounts: [Int] = []
 
     init(world: World) {
@@ -49,9 +49,9 @@ final class MembershipOperator {
         random = RandomStream(seed: world.setup.seed, .faults, number: 3)
     }
 
-    // MARK: found
+    // MARK: bootstrap
 
-    /// Calls `martlet found` on any machine, again and again: each call may be broken off at any moment.
+    /// Runs `martlet bootstrap` on random machines until it succeeds; each run may be interrupted at any point.
     func bootstrap() {
         let machine = random.pick(initialMembers) ?? 0
         let rounds = world.plan.isOver ? .max : random.within(1...8)
@@ -71,14 +71,14 @@ final class MembershipOperator {
             switch BootstrapStep(responses, token: "") {
             case .done, .noQuorum: return finishBootstrap()
             case .propose(let proposals): proposals.forEach { send($0, from: machine) }
-            // What keeps it from founding may pass: whoever lost its disk is started anew.
+            // The obstacle may be temporary, because a machine that lost its disk is restarted.
             case .wait, .refuse: break
             }
             bootstrap(from: machine, rounds: rounds - 1)
         }
     }
 
-    /// An order may come late, when its member is another one.
+    /// Sends a bootstrap request, sometimes so late that the target has restarted or been wiped.
     private func send(_ proposal: BootstrapStep.Assignment, from machine: Int) {
         let delay = random.chance(percent: 20) ? random.within(0...UInt64.seconds(2)) : 0
         let target = initialMembers[proposal.index]
@@ -97,7 +97,7 @@ final class MembershipOperator {
 
     // MARK: scale
 
-    /// Declares another number of members; machines start, or leave one after the other.
+    /// Changes the replica count at random; machines then start, or leave one at a time.
     func scale() {
         guard isBootstrapped, !isScaling,
             let number = world.faultRandom.pick((1...Self.machinesMax).filter { $0 != desiredCount })
@@ -114,7 +114,7 @@ final class MembershipOperator {
         }
     }
 
-    /// Starts a machine that was not there, or no more; its disk may be another one by now.
+    /// Starts a new or previously stopped machine, sometimes with an empty disk.
     private func run(_ node: SimulatedNode) {
         node.isRetired = false
         if random.chance(percent: 50), canLose(node) {
@@ -124,10 +124,10 @@ final class MembershipOperator {
         world.start(node)
     }
 
-    /// Says the number once more: a command that was given up before may have come after the last one.
+    /// Declares the replica count again, because an abandoned earlier command may have arrived after the latest.
     func redeclareCount() { if isBootstrapped { declare {} } }
 
-    /// Tells the cluster what Kubernetes says until it has taken it.
+    /// Sends the replica count to the cluster, retrying until it is accepted.
     private func declare(_ done: @escaping () -> Void) {
         recentCounts.append(desiredCount)
         ask(declareRequest, from: random.below(world.nodes.count)) { [self] response in
@@ -136,7 +136,7 @@ final class MembershipOperator {
         }
     }
 
-    /// What Kubernetes says of the StatefulSet.
+    /// The StatefulSet's current state, as Kubernetes would report it.
     private var declareRequest: DeclareMembersRequest {
         .with {
             ($0.count, $0.version) = (Int64(desiredCount), version)
@@ -144,7 +144,7 @@ final class MembershipOperator {
         }
     }
 
-    /// Asks one of the members that run.
+    /// Sends the request to a random running member.
     private func ask(
         _ request: DeclareMembersRequest, from machine: Int,
         _ end: @escaping (DeclareMembersResponse?) -> Void
@@ -160,11 +160,11 @@ final class MembershipOperator {
 
     // MARK: leave
 
-    /// Stops the machines beyond the declared number, the last one first.
+    /// Stops the machines beyond the replica count, highest index first.
     private func leave(_ machine: Int) {
         guard machine >= desiredCount else { return isScaling = false }
         let node = world.nodes[machine]
-        // Some vanish without a word: the leader removes their members by itself.
+        // Some machines stop without leaving, so the leader must remove their members automatically.
         let isSudden = !world.plan.isOver && random.chance(percent: 25)
         let timeout = isSudden ? 0 : Self.timeoutMicroseconds
         leave(node, until: world.now.after(microseconds: timeout))
@@ -192,9 +192,9 @@ final class MembershipOperator {
         }
     }
 
-    /// Whether the other voters are enough, and run.
+    /// Whether the cluster stays available and loses no data without `node`.
     ///
-    /// A learner may get its vote at any moment, and of two voters neither can be missed.
+    /// A learner may be promoted at any time, so it needs more than one voter: a cluster of two cannot lose either.
     private func canLose(_ node: SimulatedNode) -> Bool {
         guard let raft = world.clients.operators.leader?.process?.replica.node else { return false }
         let own = MemberID(node.identity.memberID)
@@ -203,9 +203,9 @@ final class MembershipOperator {
             ? hasDurableQuorum(by: raft, without: own) : raft.membership.voters.count > 1
     }
 
-    /// Whether a quorum has what clients wrote, also without one of the voters.
+    /// Whether a quorum of voters has the cluster's data on disk even without the voter `lost`.
     ///
-    /// That goes for those that are to stay, too: the others may leave at any moment, and of two neither can be missed.
+    /// This must also hold among the machines that remain after a scale-down, because the rest may leave at any time.
     private func hasDurableQuorum(by raft: RaftNode, without lost: MemberID) -> Bool {
         let voters = raft.membership.voters.map { (id: $0, machine: world.machine(of: $0.rawValue)) }
         let others = voters.filter { voter in
@@ -224,7 +224,7 @@ final class MembershipOperator {
 
     // MARK: lost disks
 
-    /// A machine loses its disk: any of them before somebody has voted, later one that the others can do without.
+    /// Wipes the disk of any machine before the first vote, and afterward only of one that the cluster can spare.
     func loseDisk() {
         let running = world.nodes.prefix(desiredCount).filter {
             ($0.process != nil || $0.searchAgent != nil) && !$0.isRetired
@@ -243,9 +243,9 @@ final class MembershipOperator {
         world.startLater(node, after: world.faultRandom.within(0...UInt64.seconds(2)))
     }
 
-    // MARK: judgement
+    // MARK: checks
 
-    /// Looks at what a member has just read in its tables.
+    /// Checks a member's rows of the member table for a second incarnation or an unjustified removal.
     func check(at rows: [MemberRow], by process: MemberProcess) {
         let own = process.status.incarnation
         if incarnation == 0 { incarnation = own }
@@ -259,7 +259,7 @@ final class MembershipOperator {
         let number = process.replica.publishedMembers.declared.count
         let numbers = ([known.desiredCount, number] + recentCounts).filter { $0 > 0 }
         for row in known.rows {
-            // Who lost its disk is replaced at the same URL.
+            // A member that lost its disk is replaced at the same URL.
             guard !rows.contains(where: { $0.id == row.id || $0.peerURLs == row.peerURLs }),
                 let machine = row.peerURLs.first.flatMap(SimulatedNode.machine(ofURL:)),
                 !numbers.contains(where: { machine >= $0 })
@@ -272,7 +272,7 @@ final class MembershipOperator {
         recentCounts = isScaling ? [desiredCount] : []
     }
 
-    /// Whether the declared number of members is there, an odd number of voters among them where that costs nothing.
+    /// Whether the desired members are present and all vote, except that an even count may leave one learner.
     var hasDesiredMembership: Bool {
         guard isBootstrapped, !isScaling,
             let raft = world.clients.operators.leader?.process?.replica.node
@@ -285,7 +285,7 @@ final class MembershipOperator {
             && (voters == desiredCount || isEven && voters == desiredCount - 1)
     }
 
-    /// How far the cluster has come, for a run that fails.
+    /// A description of the membership, for failure messages.
     var state: String {
         let membership = world.clients.operators.leader?.process?.replica.node.membership
         let searchingNodes = world.nodes.filter { $0.searchAgent != nil }.map(\.name)
@@ -297,7 +297,7 @@ final class MembershipOperator {
 }
 
 extension World {
-    /// Starts machines without data, and has somebody found the cluster.
+    /// Starts machines with empty disks, and bootstraps the cluster.
     func startAutomaticMembership() {
         for machine in 0..<MembershipOperator.machinesMax {
             let placeholder = Identity(clusterID: 0, memberID: UInt64(machine + 1))
@@ -311,7 +311,7 @@ extension World {
         membershipOperator.bootstrap()
     }
 
-    /// A member that was removed notes that, and looks for its cluster again.
+    /// Persists a member's removal, and restarts its machine to search for the cluster again.
     func restartSearch(_ node: SimulatedNode) {
         do throws(StorageError) {
             try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk).noteRemoval()

@@ -1,4 +1,4 @@
-// Operators.swift: what people who run a cluster ask of it: other members, another leader.
+// Operators.swift: simulated administrators who change the membership and transfer leadership.
 // Belongs here: requests of the Cluster and Maintenance services, new machines, new flags. Never here: when (Faults/).
 // Source: Rules.md K1 to K8, M9; a member is added as a voter, or as a learner that is promoted later.
 
@@ -9,11 +9,11 @@ import Storage
 @testable import Member
 @testable import Settings
 
-/// The operators of one world; one change of the members at a time.
+/// The operators of one world, who normally make one membership change at a time.
 final class Operators {
     unowned(unsafe) let world: World
     private var isChanging = false
-    /// The most machines a world may have, those that were removed included.
+    /// The maximum number of machines in a world, including removed ones.
     private static let machinesMax = 12
 
     init(world: World) {
@@ -31,7 +31,7 @@ final class Operators {
         return found?.node
     }
 
-    /// Asks the leader to hand over to another voter.
+    /// Asks the leader to transfer leadership to a random voter.
     func moveLeader() {
         guard let leader, let raft = leader.process?.replica.node,
             let target = world.faultRandom.pick(raft.membership.voters.filter { $0 != raft.id })
@@ -43,7 +43,7 @@ final class Operators {
         ) { _ in }
     }
 
-    /// A machine is gone with its disk: its member is removed, and another one added in its place.
+    /// Destroys a random voter's machine and disk, and starts replacing its member.
     func loseMachine() {
         guard let leader, let raft = leader.process?.replica.node, raft.membership.voters.count > 2,
             world.nodes.count < Self.machinesMax, hasNoLostMember(raft),
@@ -60,22 +60,22 @@ final class Operators {
         replaceLost()
     }
 
-    /// Whether no machine of a member is lost already: two at a time may be more than the others can bear.
+    /// Whether no member's machine is lost or wiped; two such failures at once could destroy the quorum.
     func hasNoLostMember(_ raft: RaftNode) -> Bool {
         lost(raft) == nil && !world.nodes.contains(where: \.isWiped)
     }
 
-    /// A voter whose machine is gone for good.
+    /// Returns a member whose machine is permanently gone, if there is one.
     private func lost(_ raft: RaftNode) -> MemberID? {
         raft.membership.members.first { member in
             world.machine(of: member.rawValue).map { world.nodes[$0].isRetired } ?? false
         }
     }
 
-    /// What an operator takes for each step: less where the whole run lasts a few seconds.
+    /// The time between an operator's steps, shortened for runs of only a few seconds.
     private var stepMicroseconds: UInt64 { min(.seconds(1), world.setup.safetyMicroseconds / 10) }
 
-    /// Goes on until as many members vote as in the beginning.
+    /// Keeps changing the membership until the initial number of voters is restored.
     func replaceLost() {
         world.schedule(after: stepMicroseconds) { [self] in
             guard !world.plan.isOver else { return }
@@ -86,7 +86,7 @@ final class Operators {
         }
     }
 
-    /// Adds a member, or removes one, if the last change is over.
+    /// Adds, promotes or removes a member, unless a change is in progress.
     func changeMembers() {
         guard !isChanging, let leader, let raft = leader.process?.replica.node else { return }
         if let gone = lost(raft) { return remove(gone.rawValue, on: leader.machine) }
@@ -99,7 +99,7 @@ final class Operators {
         remove(victim.rawValue, on: leader.machine)
     }
 
-    /// Several people ask for changes of the members at the same time, each without waiting for the others.
+    /// Requests several membership changes at once.
     func changeMembersConcurrently() {
         guard let leader, let raft = leader.process?.replica.node, lost(raft) == nil,
             world.nodes.count + 1 < Self.machinesMax
@@ -114,7 +114,7 @@ final class Operators {
         add(on: leader.machine)
     }
 
-    /// Starts every process again, with a greater quota or without any: so an alarm that it raised has lost its cause.
+    /// Restarts every process with a larger quota or none, which removes the cause of a NOSPACE alarm.
     func raiseQuota() {
         guard world.quotaBytes != nil else { return }
         world.quotaBytes = world.setup.raisedQuotaBytes
@@ -158,7 +158,7 @@ final class Operators {
             peers: response.members.map(MemberRow.init))
         world.note(.member, node.machine, response.added.id, 0, "added")
         if world.nodes.contains(where: \.isRetired) { world.marks.reach(.memberReplaced) }
-        // Those that heard of it before its machine was there dial it now.
+        // Members that learned of the new member before its machine existed connect to it now.
         for other in world.nodes {
             guard let process = other.process else { continue }
             world.network.update(process, process.directory.members)
@@ -179,7 +179,7 @@ final class Operators {
             guard case .message = reply, let gone = world.machine(of: member) else { return }
             world.faults.count(.memberRemoved)
             world.note(.member, gone, member, 1, "removed")
-            // Nobody runs it for long: the members that are left may be its only word of the removal.
+            // Stop the removed member soon, as an operator would, because it may never learn of its removal.
             world.schedule(after: .seconds(10)) { [self] in
                 world.end(world.nodes[gone], .removed)
                 world.nodes[gone].isRetired = true

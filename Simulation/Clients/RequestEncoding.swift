@@ -1,10 +1,9 @@
-// RequestEncoding.swift: a request of a history as the bytes that a client sends.
-// Belongs here: the way into etcd's messages. Never here: answers (ResponseDecoding.swift).
+// RequestEncoding.swift: encodes a history's `Request` as the bytes that a client sends.
+// Belongs here: conversion to etcd's messages. Never here: responses (ResponseDecoding.swift).
 
 @testable import Etcd
 
 extension Request {
-    /// The method that is called.
     var method: Method {
         switch self {
         case .put: .put
@@ -19,7 +18,6 @@ extension Request {
         }
     }
 
-    /// The message that is sent.
     var encoded: [UInt8] {
         switch self {
         case .put(let put): return put.message.encoded()

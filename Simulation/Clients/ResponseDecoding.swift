@@ -1,12 +1,11 @@
-// ResponseDecoding.swift: the bytes of an answer as a history has it.
-// Belongs here: the way out of etcd's messages. Never here: requests (RequestEncoding.swift).
+// ResponseDecoding.swift: decodes the bytes of a response into a history's `Response`.
+// Belongs here: conversion from etcd's messages. Never here: requests (RequestEncoding.swift).
 
 @testable import EtcdResponses
 @testable import Calls
 @testable import Etcd
 
 extension Response {
-    /// The answer to a request.
     init(to request: Request, _ bytes: [UInt8]) throws(WireError) {
         switch request {
         case .put:
@@ -90,7 +89,7 @@ extension DecodedEvent {
 }
 
 extension Refusal {
-    /// Why a call certainly did nothing; nil if a status leaves that open.
+    /// Converts a status that guarantees that the call had no effect; nil if the outcome is unknown.
     init?(_ status: RPCStatus) {
         guard status.isDefinite else { return nil }
         self =
@@ -106,7 +105,7 @@ extension Refusal {
 }
 
 extension RPCStatus {
-    /// Whether the request was certainly not carried out.
+    /// Whether the request was certainly not executed.
     var isDefinite: Bool {
         guard self != EtcdError.responseDropped.status else { return false }
         return switch code {

@@ -1,55 +1,53 @@
-// SimulatedCall.swift: a call of a client on a member, as a connection would carry it.
-// Belongs here: delays, what breaks it. Never here: what is asked (the clients), what is answered (Services/API).
-// Invariant: messages reach the client in order, and none after the end.
+// SimulatedCall.swift: a client's gRPC call to a member over a simulated connection.
+// Belongs here: delays, connection failures. Never here: requests (the clients), responses (Services/API).
+// Invariant: messages reach the client in order, and none after the final status.
 
 @testable import Calls
 @testable import Etcd
 @testable import Member
 @testable import Services
 
-/// One call; the server's end and the client's end in one.
+/// One call, holding both the server's and the client's state.
 final class SimulatedCall: ServiceCall {
     unowned(unsafe) let world: World
     let machine: Int
     let method: Method
-    /// The number of the process that took it.
+    /// The number of the process that accepted the call.
     private var processNumber: Int?
-    /// What the services keep with the call.
+    /// The services' per-call state.
     var work = CallWork.none
     var charge: MemoryCharge?
     var load: ConnectionLoad? {
         guard world.setup.memoryLimits != nil else { return nil }
         return (owner ?? 0) % 8 == 0 ? ConnectionLoad() : loop?.sharedConnection
     }
-    /// What the client proves itself with.
     let credentials: Credentials
-    /// The client wants to be told when there is no leader any more (G9).
+    /// Whether the call must fail when the member has no leader (G9).
     let needsLeader: Bool
     var bufferedBytes: Int { sentBytes * world.setup.bufferWeight }
-    /// What the client has not taken yet.
+    /// The bytes sent that the client has not read yet.
     private var sentBytes = 0
-    /// The server's end can still answer.
+    /// Whether the server can still send on the call.
     private(set) var isOpen = true {
-        // Its client keeps it longer than a connection would.
+        // Release the memory charge now, because a simulated client retains the call longer than a connection would.
         didSet { charge = nil }
     }
-    /// The client still listens.
     var isListening: Bool { client != nil }
-    /// The request has reached the member: whatever happens then, it may have been carried out.
+    /// Whether the request has reached the member, and so may have been executed.
     private(set) var isDelivered = false
-    /// What has reached the client of a message that comes in parts, and how long that is.
+    /// The bytes received so far of a message that is sent in parts, and its total length.
     private var parts: [UInt8] = []
     private var partsExpected = 0
-    /// Bytes of it that the member has not sent yet.
+    /// The bytes of the current multipart message that the member has not sent yet.
     private var partBytesLeft = 0
     private var lastArrival = Moment.zero
     private var lastRequestArrival = Moment.zero
-    /// The client's end, which holds the client; nil from the moment it hears of nothing more.
+    /// The client's callbacks, which retain the client; nil once the call is canceled or finished.
     private var client: (onMessage: ([UInt8]) -> Void, onEnd: (RPCStatus) -> Void)?
     private var loop: MemberLoop?
-    /// Whose it is, as `ClientLinks` counts clients; nil if nothing befalls its client.
+    /// The calling client's index in `ClientLinks`; nil if the call is not subject to client faults.
     let owner: Int?
-    /// The way was cut when something was sent: it arrives all the same, whether or not the client still waits.
+    /// Whether a request was sent during a partition; such a request is delivered even if the client has canceled.
     private var wasHeldBack = false
 
     init(
@@ -66,18 +64,17 @@ final class SimulatedCall: ServiceCall {
         client = (onMessage, onEnd)
     }
 
-    /// Whom the certificate of all clients names; a token that comes along counts for more.
+    /// The common name in every client's certificate; a token takes precedence over it.
     private static let administrator = "root"
 
-    /// The text of the end of a call that no member took.
+    /// The status message of a call that no member accepted.
     static let refused = "connection refused"
 
-    /// The process that took it; nil before, and once it has ended.
+    /// The process that accepted the call; nil before that, and after the process exits.
     private var process: MemberProcess? {
         processNumber.flatMap { world.nodes[machine].running($0) }
     }
 
-    /// Whether a process has taken the call.
     func isTaken(by process: MemberProcess) -> Bool {
         process.node.machine == machine && process.number == processNumber
     }
@@ -92,7 +89,7 @@ final class SimulatedCall: ServiceCall {
         world.schedule(at: lastRequestArrival) { [self] in deliver(message) }
     }
 
-    /// The client hangs up: it learns nothing more.
+    /// Cancels the call; the client receives no further callbacks.
     func cancel() {
         guard isListening else { return }
         client = nil
@@ -105,7 +102,7 @@ final class SimulatedCall: ServiceCall {
         }
     }
 
-    /// The world is over: lets go of both ends, which hold the call themselves.
+    /// Breaks the reference cycles with the client and the services when the world is torn down.
     func abandon() {
         isOpen = false
         client = nil
@@ -115,12 +112,12 @@ final class SimulatedCall: ServiceCall {
 
     private func latency() -> UInt64 { 50 + world.clientRandom.heavyTail(mean: 100) }
 
-    /// When the member gets what the client sends now.
+    /// The arrival time of a request that is sent now.
     private func nextArrival() -> Moment {
         world.clients.links.arrival(owner, machine, after: latency())
     }
 
-    /// More microseconds than any way takes: `heavyTail` ends at 80 times its mean.
+    /// An upper bound on the normal latency, in microseconds; `heavyTail` is capped at 80 times its mean.
     static let latencyMax: UInt64 = 10_000
 
     private func deliver(_ message: [UInt8]) {
@@ -144,30 +141,30 @@ final class SimulatedCall: ServiceCall {
         withRouter { $0.receive(self, method, message) }
     }
 
-    /// Lets the services work on the call.
+    /// Runs `body` with the member's router, if the call is open and its process is alive.
     private func withRouter(_ body: (RequestRouter) -> Void) {
         guard isOpen, process != nil, let loop else { return }
         body(loop.router)
     }
 
-    /// The member stops: a call that never ends by itself is ended.
+    /// Terminates a streaming call because the member is shutting down.
     func endStream() {
         guard isOpen, method.kind != .unary else { return }
         loop?.router.cancel(work)
         finish(RPCStatus(.unavailable, "etcdserver: server stopped"))
     }
 
-    /// The connection breaks between client and member: the client learns of it at once, the member a little later.
+    /// Resets the connection; the client notices at once, and the member after the link's latency.
     func reset() {
         guard let listener = client else { return }
         cancel()
         world.clients.links.run(owner) { listener.onEnd(RPCStatus(.unavailable, "connection lost")) }
     }
 
-    /// The connection is gone.
+    /// Fails the call because the member's process has exited.
     func connectionLost() {
         isOpen = false
-        // The services hold the call, and are held by it.
+        // Break the reference cycle between the call and the services.
         work = .none
         loop = nil
         end(RPCStatus(.unavailable, "connection lost"))
@@ -248,7 +245,7 @@ final class SimulatedCall: ServiceCall {
 
     func finish(_ status: RPCStatus) {
         guard isOpen else { return }
-        // What becomes of users' streams depends on their tokens, too.
+        // Streams with a token are not checked, because an invalidated token can also cancel them.
         if method == .watch, credentials.token == nil, let process {
             world.checkEnd(ofStreamOn: process, needsLeader: needsLeader, status)
         }
@@ -260,11 +257,11 @@ final class SimulatedCall: ServiceCall {
                 "whole message",
                 "n\(machine) truncated its response to \(method) by \(partBytesLeft) bytes")
         }
-        // Of a message that breaks off a client learns no more than that.
+        // A client sees a truncated message only as a stream reset, not as the real status.
         end(RPCStatus(.internal, "stream reset"))
     }
 
-    // A client of this world never sends so much that it would have to be held back.
+    // Simulated clients never send enough to need backpressure.
     func pauseReceiving() {}
     func resumeReceiving() {}
 }

@@ -1,5 +1,5 @@
-// TreeClient.swift: a client of API v2: keys, keys in order, lists, and waits that begin in the past.
-// Belongs here: what it asks, on which member, and what came of it. Never here: judging (Checkers/TreeChecker.swift).
+// TreeClient.swift: a client of API v2 that uses keys, in-order keys, listings, and waits from past indexes.
+// Belongs here: generating and recording requests. Never here: checking responses (Checkers/TreeChecker.swift).
 
 @testable import Calls
 @testable import Etcd
@@ -15,10 +15,9 @@ final class TreeClient: SimulatedClient {
     private var count = 0
     private var isStopped = false
     private(set) var isBusy = false
-    /// Of the last change that it was told of.
+    /// The index in the last successful response.
     private var index: Int64 = 0
 
-    /// How long it waits for an answer.
     private static let timeout: UInt64 = .seconds(5)
     private static let queue = "/queue"
     private static let client = V2Client(
@@ -60,7 +59,7 @@ final class TreeClient: SimulatedClient {
         return "\(number).\(count)"
     }
 
-    /// A value that a key may have now.
+    /// A recently written value, so that compare-and-swap sometimes succeeds.
     private var someValue: String {
         let writers = world.clients.tree.calls.suffix(8).compactMap { $0.request.value }
         return world.clientRandom.pick(writers) ?? "none"
@@ -152,7 +151,7 @@ final class TreeClient: SimulatedClient {
 
     // MARK: waits
 
-    /// Waits for a change from the last one on that it knows, which may be past by now.
+    /// Waits for a change, starting up to 20 indexes in the past.
     private func wait() {
         let isRecursive = world.clientRandom.chance(percent: 50)
         let path = isRecursive ? directory : key
@@ -192,11 +191,11 @@ final class TreeClient: SimulatedClient {
         world.schedule(after: Self.timeout) { end(nil) }
     }
 
-    // MARK: the way
+    // MARK: connection
 
     private func latency() -> UInt64 { 50 + world.clientRandom.heavyTail(mean: 100) }
 
-    /// Comes to a member a little later, as a connection would.
+    /// Runs `body` on the member's router after a network delay, or `refused` if the member is not serving.
     private func connect(
         _ body: @escaping (RequestRouter) -> Void, orElse refused: @escaping () -> Void
     ) {

@@ -11,11 +11,11 @@ import Storage
 final class TreeRecorder: SimulatedClient {
     private unowned(unsafe) let world: World
     private var next: Int64 = 0
-    /// What looks for keys that are due, of the process of each machine; by place.
+    /// Each machine's key expiry ticker, with the number of the process it belongs to.
     private var tickers: [Int: (process: Int, ticker: V2Ticker)] = [:]
     let isBusy = false
 
-    /// How often it looks; a key that ends earlier than this before its time is found out.
+    /// The polling interval; the checker detects a key that expires early by more than this.
     private static let interval: UInt64 = .milliseconds(50)
 
     init(world: World) {
@@ -24,7 +24,7 @@ final class TreeRecorder: SimulatedClient {
 
     func start() { poll() }
 
-    /// Keys go on ending while nobody asks.
+    /// Does nothing, because keys keep expiring after the clients stop.
     func stop() {}
 
     private func poll() {
@@ -57,7 +57,7 @@ final class TreeRecorder: SimulatedClient {
                 }
             }
         } catch {
-            // Another member shows the same, and this one is judged elsewhere.
+            // Another member has the same events, and read errors are checked elsewhere.
         }
     }
 

@@ -1,11 +1,10 @@
-// UserClient.swift: a user with a password who reads, writes and watches what it has permissions for, and what not.
-// Belongs here: logging in, what it asks, noting what came of it. Never here: judging (Checkers/GrantChecker.swift).
+// UserClient.swift: a password user that reads, writes and watches keys, with and without permission.
+// Belongs here: login, requests, recording outcomes. Never here: checking them (Checkers/GrantChecker.swift).
 
 @testable import Calls
 @testable import EtcdResponses
 @testable import Etcd
 
-/// One user.
 final class UserClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let client: Int
@@ -13,9 +12,9 @@ final class UserClient: SimulatedClient {
     private let workload: Workload
     private var machine: Int
     private var token: String?
-    /// When it asked for that.
+    /// When the current token was requested.
     private var loginRequestedAt: UInt64 = 0
-    /// Decides when it tries what it must not have.
+    /// Decides when to try a wrong password or a root-only request.
     private var random: RandomStream
     private var count = 0
     private var isStopped = false
@@ -45,7 +44,7 @@ final class UserClient: SimulatedClient {
         }
     }
 
-    /// A permission is about to be taken away: it is used once more, at the same moment.
+    /// Uses a permission once more, concurrently with its revocation.
     func useBeforeRevoke(_ grant: Int) {
         guard !isBusy, !isStopped, token != nil else { return }
         isBusy = true
@@ -79,9 +78,9 @@ final class UserClient: SimulatedClient {
                 user: user, requestedAt: requestedAt, ended: world.now.microseconds, hasWrongPassword: hasWrongPassword))
     }
 
-    /// A call was refused for its token: the next thing is to log in.
+    /// Discards a token that a member rejected, so that the client logs in again.
     ///
-    /// - Parameter isLocal: the member may have heard that calls are checked, and not of the login.
+    /// - Parameter isLocal: the call used local state, which may have auth enabled but not yet include the login.
     private func loseToken(isLocal: Bool) {
         token = nil
         if !isLocal { recordSuspectLogin(loginRequestedAt, hasWrongPassword: false) }
@@ -98,13 +97,13 @@ final class UserClient: SimulatedClient {
 
     private func switchMachine() { machine = world.clientRandom.below(world.nodes.count) }
 
-    // MARK: what it asks
+    // MARK: choosing requests
 
-    /// One of the newest permissions, mostly of its own.
+    /// Picks one of the 16 newest grants, usually one of this user's own.
     private func choice() -> Int? {
         let grants = world.clients.grants.grants
         let newest = Array(grants.indices.suffix(16))
-        // Mostly of those that should be good for something.
+        // Prefer grants that are still valid.
         let own = newest.filter { grants[$0].user == user && grants[$0].revokedAt == nil }
         guard world.clientRandom.chance(percent: 70), !own.isEmpty else {
             return world.clientRandom.pick(newest)
@@ -127,7 +126,7 @@ final class UserClient: SimulatedClient {
         isBusy = true
         if random.chance(percent: 2) { return addUser(grant) }
         let span = world.clients.grants.grants[grant].span
-        // The first key behind the permission is asked for too.
+        // This range includes the first key past the granted range.
         let wide = KeySpan(span.key, end: span.end + [0])
         switch world.clientRandom.below(10) {
         case 0: ask(grant, .read, .range(RangeRead(span)))
@@ -156,7 +155,7 @@ final class UserClient: SimulatedClient {
         }
     }
 
-    // MARK: what comes of it
+    // MARK: sending requests and recording outcomes
 
     private func ask(
         _ grant: Int, _ need: GrantHistory.Kind, _ request: Request, exceedsGrant: Bool = false
@@ -192,7 +191,7 @@ final class UserClient: SimulatedClient {
         world.clients.grants.uses.append(use)
     }
 
-    /// Asks for what only the role "root" allows.
+    /// Tries to add a user, which only the role "root" may do.
     private func addUser(_ grant: Int) {
         count += 1
         let invoked = world.now.microseconds
@@ -218,7 +217,7 @@ final class UserClient: SimulatedClient {
         }
     }
 
-    /// Opens a watch, and leaves it as soon as it is clear whether it may have it.
+    /// Opens a watch and closes it once the member has accepted or denied it.
     private func watch(_ grant: Int, _ span: KeySpan) {
         var request = WatchCreateRequest()
         request.key = Bytes(span.key)
@@ -251,7 +250,7 @@ final class UserClient: SimulatedClient {
         world.schedule(after: .seconds(5)) { end(nil) }
     }
 
-    /// Notes whether a watch was given; a refusal names the revision of the state that it goes by.
+    /// Records whether a watch was allowed; a denial carries the revision at which permissions were checked.
     private func note(_ response: DecodedWatchResponse, of grant: Int, _ invoked: UInt64) {
         let reason = response.cancelReason
         if response.canceled, reason.hasSuffix(EtcdError.invalidAuthToken.rawValue) {

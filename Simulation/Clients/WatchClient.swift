@@ -1,52 +1,50 @@
-// WatchClient.swift: a client that wants every change of some keys, over broken streams and on any member.
-// Belongs here: opening, resuming, canceling, noting what came. Never here: whether it is right (Checkers/).
-// Source: what etcd's client library does: its watches share a stream, and resume after the newest revision seen.
+// WatchClient.swift: a client that watches keys and resumes on any member when its stream breaks.
+// Belongs here: opening, resuming, canceling, recording responses. Never here: checking them (Checkers/).
+// Source: etcd's client library, whose watches share a stream and resume after the newest revision seen.
 
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 
-/// Some watches on one stream, kept up.
+/// Keeps up to three watches open on one stream.
 final class WatchClient: SimulatedClient {
-    /// One watch.
     private struct WatchState {
-        /// Its place in the history.
+        /// The index in `History.watches`.
         let number: Int
-        /// The first revision that has not come; 0: from now on.
+        /// The next expected revision; 0 starts at the current revision.
         var next: Int64 = 0
-        /// The stream has confirmed it, and not ended it since.
+        /// Whether the member has confirmed the watch and not canceled it since.
         var isCreated = false
-        /// It wants to be told from time to time how far it has seen everything (W14).
+        /// Whether the watch requested periodic progress notifications (W14).
         var wantsProgressNotifications = false
-        /// It was told so on this stream, since that was awaited last.
+        /// Whether a notification arrived on this stream since the last `expectProgressNotification`.
         var hasProgressNotification = false
     }
 
     private unowned(unsafe) let world: World
     private let number: Int
     private let workload: Workload
-    /// Decides which streams need a leader.
+    /// Decides which streams require a leader.
     private var random: RandomStream
-    /// The id of each on a stream is one more than its place here.
+    /// A watch's ID on the stream is its index here plus one.
     private var watches: [WatchState] = []
     private var call: SimulatedCall?
     private var machine = 0
-    /// Counts the streams: what comes on an older one is not listened to.
+    /// The stream generation; responses on older streams are ignored.
     private var stream = 0
     private var isStopped = false
-    /// It has asked how far it has seen everything, and was not told yet.
+    /// Whether a progress request is outstanding.
     private(set) var awaitsProgress = false
-    /// An answer below this revision is that to an earlier question.
+    /// A progress response below this revision belongs to an earlier request.
     private var wantedProgress: Int64 = 0
 
     var isBusy: Bool { isStopped && !watches.allSatisfy(\.isCreated) }
 
-    /// The sum of the revisions that its watches expect next.
     var position: Int64 { watches.reduce(0) { $0 + $1.next } }
 
     private static let watchesMax = 3
 
-    /// A watch on every change of every key: what a lost call or a lease did may leave no other trace.
+    /// Watches all keys, because a call with unknown outcome or a lease expiry may leave no other evidence.
     init(observing world: World, number: Int) {
         self.world = world
         self.number = number
@@ -85,10 +83,10 @@ final class WatchClient: SimulatedClient {
 
     func start() { open() }
 
-    /// It goes on watching, but leaves no stream by itself any more.
+    /// Keeps watching, but no longer closes working streams at random.
     func stop() { isStopped = true }
 
-    /// The cluster is quiet at this revision: everything must have come.
+    /// Requires every watch to reach `revision`, at which the cluster is idle.
     func requireRevision(_ revision: Int64) {
         for watch in watches { world.clients.history.watches[watch.number].mustReach = revision }
     }
@@ -99,7 +97,7 @@ final class WatchClient: SimulatedClient {
         machine = world.clientRandom.below(world.nodes.count)
         stream += 1
         let generation = stream
-        // Kubernetes always asks for a leader.
+        // Kubernetes always requires a leader.
         let needsLeader = random.chance(percent: 50)
         call = world.clients.call(
             machine, .watch, createRequest(of: 0), needsLeader: needsLeader
@@ -109,7 +107,7 @@ final class WatchClient: SimulatedClient {
             if generation == stream { reopen() }
         }
         for slot in watches.indices.dropFirst() { call?.request(createRequest(of: slot)) }
-        // What was asked on an earlier stream is answered on none.
+        // A progress request is lost with its stream, so repeat it.
         if awaitsProgress { requestProgress() }
         let lifetime = world.clientRandom.within(workload["life"] / 4...2 * workload["life"])
         world.schedule(after: lifetime) { [self] in
@@ -131,7 +129,7 @@ final class WatchClient: SimulatedClient {
         }
     }
 
-    /// The message that creates a watch where it left off.
+    /// Records a new attempt and returns the create request that resumes the watch.
     private func createRequest(of slot: Int) -> [UInt8] {
         let number = watches[slot].number
         let next = watches[slot].next
@@ -157,7 +155,7 @@ final class WatchClient: SimulatedClient {
         return WatchRequest.create(request).encoded()
     }
 
-    /// Now and then it cancels one of its watches, or asks how far it has seen everything.
+    /// Cancels a watch or requests progress, at random intervals.
     private func changeSoon(_ generation: Int) {
         world.schedule(after: world.clientRandom.heavyTail(mean: workload["life"] / 8)) { [self] in
             guard generation == stream, !isStopped else { return }
@@ -174,23 +172,21 @@ final class WatchClient: SimulatedClient {
         }
     }
 
-    /// Asks how far it has seen everything.
-    ///
-    /// - Parameter revision: an answer below it is that to an earlier question, and does not count.
+    /// Sends progress requests until a response reports at least `revision`.
     func requestProgress(reaching revision: Int64 = 0) {
         awaitsProgress = true
         wantedProgress = max(wantedProgress, revision)
         call?.request(WatchRequest.progress.encoded())
     }
 
-    /// From now on each watch that wants notices waits for the next one.
+    /// Makes each watch that requested progress notifications wait for a new one.
     func expectProgressNotification() {
         for slot in watches.indices { watches[slot].hasProgressNotification = false }
     }
 
     var awaitsProgressNotification: Bool { watches.contains { $0.wantsProgressNotifications && !$0.hasProgressNotification } }
 
-    // MARK: what comes
+    // MARK: responses
 
     private func receive(_ bytes: [UInt8]) {
         do throws(WireError) {
@@ -202,10 +198,10 @@ final class WatchClient: SimulatedClient {
 
     private func note(_ response: DecodedWatchResponse) {
         guard response.watchID > 0 else {
-            // A watch that is refused has no id of its own.
+            // A rejected watch has no ID.
             if response.canceled { return handleRejection() }
             awaitsProgress = awaitsProgress && response.revision < wantedProgress
-            // The member was behind, and questions that wait together have one answer: it asks until it is told.
+            // The member was behind, or merged this request with an earlier one, so ask again.
             if awaitsProgress { requestProgress() }
             for slot in watches.indices where watches[slot].isCreated {
                 note(.progress, response.revision, of: slot)
@@ -230,7 +226,7 @@ final class WatchClient: SimulatedClient {
         note(content, response.revision, of: slot)
     }
 
-    /// All that it asks for is allowed: whoever can read the store has no reason to refuse it.
+    /// Reopens the stream; every request is valid, so a rejection fails the run unless the disk was faulty.
     private func handleRejection() {
         let node = world.nodes[machine]
         if node.disk.isHealthy {
@@ -241,7 +237,6 @@ final class WatchClient: SimulatedClient {
         reopen()
     }
 
-    /// Changes the record of a watch on this stream.
     private func updateAttempt(of slot: Int, _ change: (inout WatchAttempt) -> Void) {
         let number = watches[slot].number
         let newest = world.clients.history.watches[number].attempts.count - 1
@@ -255,10 +250,10 @@ final class WatchClient: SimulatedClient {
         switch content {
         case .created:
             watches[slot].isCreated = true
-            // From now on: the watch begins after the revision that the answer names.
+            // A watch without a start revision begins after the revision in the response.
             if watches[slot].next == 0 { watches[slot].next = revision + 1 }
         case .events(let events, let isFragment):
-            // A revision that came in part is wanted again as a whole.
+            // If the stream breaks after a fragment, the whole revision must be requested again.
             let newest = events.last?.revision ?? 0
             watches[slot].next = max(watches[slot].next, isFragment ? newest : newest + 1)
         case .progress: watches[slot].next = max(watches[slot].next, revision + 1)

@@ -1,32 +1,32 @@
-// DiskFaults.swift: what can go wrong with a disk, and how often.
-// Belongs here: plain settings. Never here: the disk that acts on them (SimulatedDisk.swift).
+// DiskFaults.swift: the fault rates and latencies of a simulated disk.
+// Belongs here: settings. Never here: applying them (SimulatedDisk.swift).
 
-/// How a disk behaves; odds are of a million operations.
+/// A disk's fault settings; rates are per million operations.
 struct DiskFaults: Equatable {
     var readErrors: UInt64 = 0
-    /// Of changes of names and lengths, too.
+    /// Also applies to metadata changes: create, rename, remove and truncate.
     var writeErrors: UInt64 = 0
-    /// Of directories, too.
+    /// Also applies to directory syncs.
     var syncErrors: UInt64 = 0
-    /// Writes to the database file that land on another page of it.
+    /// The rate of database file writes that land on the wrong page.
     var misdirects: UInt64 = 0
-    /// Bytes that all files together may have.
+    /// The limit on the total size of all files.
     var capacityBytes: UInt64 = 1 << 40
-    /// The usual time of a sync, in microseconds.
+    /// The mean sync latency.
     var syncMicroseconds: UInt64 = 300
-    /// The time of a read on the replica's thread; 0 if it is not worth counting.
+    /// The latency of a read on the replica's thread; 0 if negligible.
     var readMicroseconds: UInt64 = 0
-    /// Syncs that stall, of a million, and for how long.
+    /// The rate of syncs that stall for `stallMicroseconds`.
     var stalls: UInt64 = 0
     var stallMicroseconds: UInt64 = 0
 
-    /// Whether more can go wrong than that something takes long.
+    /// Whether any fault other than latency is enabled.
     var hasErrors: Bool {
         readErrors + writeErrors + syncErrors + misdirects > 0 || capacityBytes < 1 << 40
     }
 }
 
-/// What a loss of power leaves of that which was not synced.
+/// How much unsynced data survives a power loss.
 enum PowerLoss: UInt8, CaseIterable {
     case nothing, everything, some
 }

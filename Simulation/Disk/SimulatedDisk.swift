@@ -1,15 +1,13 @@
-// SimulatedDisk.swift: one member's file system in memory, which forgets, tears and fails as real ones do.
-// Belongs here: names, loss of power, faults. Never here: contents (SimulatedFile.swift), when (Faults/).
-// Source: POSIX.1-2017 and ext4: names become durable with their directory, contents with their file.
+// SimulatedDisk.swift: one member's in-memory file system, with lost writes, torn writes and I/O errors.
+// Belongs here: names, power loss, faults. Never here: file contents (SimulatedFile.swift), fault timing (Faults/).
+// Source: POSIX.1-2017 and ext4: syncing a directory makes its entries durable, syncing a file its contents.
 
 import Glibc
 import Storage
 
-/// A disk of the world.
-///
-/// It outlives processes: `powerLost` or `processEnded` takes the open files of the one before away.
+/// A simulated disk, which outlives processes; `powerLost` and `processEnded` invalidate open files.
 final class SimulatedDisk: Disk, @unchecked Sendable {
-    // @unchecked Sendable: the world runs on one thread, and nothing else has the disk.
+    // @unchecked Sendable: the world runs on one thread, and only the world uses the disk.
     fileprivate enum Node {
         case file(SimulatedInode)
         case directory
@@ -32,28 +30,25 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
             syncMicrosecondsMax = max(syncMicrosecondsMax, faults.syncMicroseconds)
         }
     }
-    /// The longest sync time that it has had so far.
+    /// The highest `faults.syncMicroseconds` set so far.
     private(set) var syncMicrosecondsMax: UInt64 = 0
-    /// Whether it could fail at any time so far, had no space, or had its bytes changed.
+    /// Whether errors or a capacity limit were ever enabled, or a bit was flipped.
     private var isSuspect = false
-    /// Whether it has always done what was asked of it, and no power is about to go.
+    /// Whether the disk has never been faulty and no power loss is pending.
     var isHealthy: Bool { !isSuspect && operationsLeft == nil }
-    /// Changing operations until the power is gone, with what is under way left half done; nil for never.
+    /// The number of mutations that succeed before the power fails; nil if no power loss is pending.
     var operationsLeft: Int?
-    /// Called once, when something is asked of it and the power is gone.
+    /// Called once, at the first mutation that fails because the power is off.
     var onPowerLoss: (() -> Void)?
-    /// Whether the power has ever gone.
     private(set) var hasLostPower = false
-    /// Reads since the beginning.
     private(set) var reads = 0
-    /// Faults that happened, by kind.
     var counter: FaultCounter
     private var random: RandomStream
     private var names: [String: Node] = [:]
     private var durableNames: [String: Node] = [:]
     private var unsynced: [NameChange] = []
     private var locks: [String] = []
-    /// Which process the open files belong to.
+    /// Incremented when a process exits, to invalidate its open files and locks.
     fileprivate private(set) var generation = 0
 
     init(random: RandomStream, counter: FaultCounter) {
@@ -61,9 +56,9 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         self.counter = counter
     }
 
-    // MARK: the world's side
+    // MARK: fault injection and inspection
 
-    /// The process is gone; what it wrote is in the system's memory.
+    /// Closes the process's files and locks; its unsynced writes stay in the page cache.
     func processEnded() {
         generation += 1
         locks.removeAll()
@@ -71,14 +66,14 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         onPowerLoss = nil
     }
 
-    /// The machine is gone.
+    /// Simulates a power loss; `loss` decides which unsynced changes survive.
     func powerLost(_ loss: PowerLoss) {
         processEnded()
         hasLostPower = true
         var survivors = durableNames
         for change in unsynced where survives(loss) { change.apply(to: &survivors) }
         unsynced.removeAll()
-        // A directory comes before what lies in it, which nobody finds without it.
+        // Drop entries whose directory was lost. Sorting visits a directory before its entries.
         for name in survivors.keys.sorted() {
             let directory = Self.parent(of: name)
             if directory != ".", survivors[directory] == nil { survivors[name] = nil }
@@ -91,7 +86,6 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         durableNames = survivors
     }
 
-    /// Everything is gone.
     func wipe() {
         processEnded()
         names.removeAll()
@@ -107,7 +101,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         }
     }
 
-    /// Turns a bit of one of these files over; false if there is none.
+    /// Flips a bit in one of `files`, chosen at random; returns false if there is no byte to flip.
     func flipBit(in files: [String]) -> Bool {
         guard let name = random.pick(files), case .file(let inode)? = names[name], inode.size > 0
         else { return false }
@@ -116,7 +110,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         return true
     }
 
-    /// The files of which bytes are not what was written, in order.
+    /// The files that contain corrupt bytes, sorted by name.
     var corruptFiles: [String] {
         files { name in
             guard case .file(let inode)? = names[name] else { return false }
@@ -124,15 +118,14 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         }
     }
 
-    /// Pages of the database file that are not what was written; they count from 1.
+    /// The corrupt pages of the database file, numbered from 1.
     var corruptPages: [UInt32] {
         (database?.corruptRanges ?? []).map { UInt32($0.lowerBound / PageLimits.pageBytes + 1) }
     }
 
-    /// Pages of the database file.
     var databasePages: Int { database.map { $0.size / PageLimits.pageBytes } ?? 0 }
 
-    /// Turns a bit of a page of the database file over; it counts from 1.
+    /// Flips a random bit in a page of the database file; pages are numbered from 1.
     func flipBit(inPage page: UInt32) {
         let start = (Int(page) - 1) * PageLimits.pageBytes
         guard let database, start + PageLimits.pageBytes <= database.size else { return }
@@ -148,12 +141,10 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         return inode
     }
 
-    /// The files whose names pass a test, in order.
     func files(where matches: (String) -> Bool) -> [String] {
         names.keys.filter(matches).sorted()
     }
 
-    /// Bytes of all files.
     var usedBytes: UInt64 {
         var sum: UInt64 = 0
         for name in names.keys.sorted() {
@@ -162,7 +153,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         return sum
     }
 
-    // MARK: the seam
+    // MARK: Disk
 
     func open(_ path: String, create: Bool) throws(DiskError) -> any DiskFile {
         if let node = names[path] {
@@ -210,7 +201,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         try countMutation(path)
         if random.chance(perMillion: faults.syncErrors) {
             counter.count(.syncError)
-            // Names are in the file system's journal: it takes them later, or a loss of power decides.
+            // The changes stay in the file system's journal, until a later sync or a power loss.
             throw .failed(path: path, operation: "fsync", code: EIO)
         }
         for change in unsynced where change.directory == path { change.apply(to: &durableNames) }
@@ -243,9 +234,9 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         return String(path[..<slash])
     }
 
-    // MARK: for files
+    // MARK: operations used by SimulatedFile
 
-    /// Counts an operation that changes something; throws once the power is gone.
+    /// Counts a mutation toward a pending power loss; throws once the power is off.
     fileprivate func countMutation(_ path: String) throws(DiskError) {
         guard let left = operationsLeft else { return }
         guard left > 0 else {
@@ -256,10 +247,10 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         operationsLeft = left - 1
     }
 
-    /// The same for one that changes a name or a length; throws if it fails, and nothing has changed then.
+    /// Counts a change of a name or file length, and may throw an injected error before anything changes.
     ///
-    /// - Parameter isNew: whether it needs room for another name. A full disk may still have some in the directory's
-    ///   own block.
+    /// - Parameter isNew: whether the change adds a directory entry. On a full disk that fails only half of the time,
+    ///   because the directory's block may have free space.
     fileprivate func countMetadataMutation(
         _ path: String, _ operation: String, isNew: Bool = false
     ) throws(DiskError) {
@@ -309,7 +300,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         inode.markCorrupt(offset..<offset + bytes.count)
     }
 
-    /// Where a write lands: now and then on another page of the database file.
+    /// Returns the offset at which a write lands, occasionally the wrong page of the database file.
     private func misdirected(
         _ path: String, _ inode: SimulatedInode, _ count: Int, _ offset: Int
     ) -> Int {
@@ -349,9 +340,8 @@ private final class SimulatedLock: DiskLock {
     }
 }
 
-/// An open file.
 private final class SimulatedFile: DiskFile, @unchecked Sendable {
-    // @unchecked Sendable: the world runs on one thread, and nothing else has the disk.
+    // @unchecked Sendable: the world runs on one thread, and only the world uses the disk.
     let path: String
     private let disk: SimulatedDisk
     private let inode: SimulatedInode

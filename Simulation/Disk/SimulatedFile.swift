@@ -1,31 +1,29 @@
-// SimulatedFile.swift: the contents of a file: what programs read, and what a loss of power leaves.
+// SimulatedFile.swift: a file's contents, both as reads see them and as they survive a power loss.
 // Belongs here: bytes, sectors, durability. Never here: names and faults (SimulatedDisk.swift).
-// Model: a sector survives a loss of power old or new; only a sync decides for new. What is not synced is
-// kept as an undo list, so that a sync costs nothing and a loss of power the sectors that it takes. What a sync
-// failed to save counts as clean, as with Linux: no later sync saves it, unless it is written again.
+// Model: after a power loss, each unsynced sector has either its old or its new contents. Old contents are kept in an
+// undo list, so a sync is free and a power loss costs only the dirty sectors. As on Linux, a failed sync marks its
+// sectors clean: no later sync persists them unless they are written again.
 
-/// The contents behind a name.
 final class SimulatedInode {
     static let sectorBytes = 512
 
     private var bytes: UnsafeMutableRawPointer
     private var capacity: Int
-    /// The length that programs see.
     private(set) var size = 0
-    /// The length that a loss of power leaves at least one of.
+    /// The size at the last sync; a power loss leaves either this or `size`.
     private var durableSize = 0
-    /// Sectors written since the last sync, with what the medium holds of them.
+    /// Sectors written since the last sync; `undoBytes` holds their durable contents.
     private var undoSectors: [Int] = []
     private var undoBytes: [UInt8] = []
-    /// Sectors written since the last sync that the medium never held.
+    /// Sectors written since the last sync that have no durable contents yet.
     private var freshSectors: [Int] = []
-    /// Sectors that a sync failed to save, with what the medium holds of them: nothing of one that it never held.
+    /// Sectors whose sync failed, with their durable contents (empty if there are none).
     private var failedSectors: [(sector: Int, bytes: [UInt8])] = []
-    /// Bytes that are not what was written last.
+    /// Byte ranges that differ from what was last written.
     private(set) var corruptRanges: [Range<Int>] = []
-    /// Those that were written over since the last sync: a loss of power brings them back.
+    /// Corrupt ranges overwritten since the last sync; a power loss makes them corrupt again.
     private var overwrittenCorruptRanges: [Range<Int>] = []
-    /// The round of syncs in which a sector was noted last.
+    /// For each sector, the sync `round` in which it was last marked dirty.
     private var notedIn: [UInt32] = []
     private var round: UInt32 = 1
 
@@ -73,7 +71,7 @@ final class SimulatedInode {
         durableSize = size
     }
 
-    /// A sync that fails: what was to be saved may never be, though programs go on reading it.
+    /// Simulates a failed sync: the dirty sectors stay readable but may never become durable.
     func failSync() {
         for (position, sector) in undoSectors.enumerated() {
             let from = position * Self.sectorBytes
@@ -91,7 +89,7 @@ final class SimulatedInode {
         round += 1
     }
 
-    /// The power goes: every sector that was not synced is as before, or as written.
+    /// Simulates a power loss; `survives` decides whether each unsynced sector keeps its new contents.
     func losePower(_ survives: () -> Bool) {
         let keepsSize = size == durableSize || survives()
         if !keepsSize {
@@ -121,7 +119,7 @@ final class SimulatedInode {
         sync()
     }
 
-    /// Turns a bit over, in memory and on the medium.
+    /// Flips bits both in the page cache and on the medium.
     func flip(_ offset: Int, mask: UInt8) {
         precondition(offset < size, "no byte \(offset) in \(size)")
         bytes.storeBytes(
@@ -130,7 +128,7 @@ final class SimulatedInode {
         markCorrupt(offset..<offset + 1)
     }
 
-    /// Notes bytes that are not what was written last, until all of them are written again and saved.
+    /// Marks a range as corrupt until all of it is rewritten and synced.
     func markCorrupt(_ range: Range<Int>) { corruptRanges.append(range) }
 
     private func hideCorruption(within range: Range<Int>) {
@@ -170,7 +168,7 @@ final class SimulatedInode {
         for sector in first...last where notedIn[sector] != round {
             notedIn[sector] = round
             if let position = failedSectors.firstIndex(where: { $0.sector == sector }) {
-                // The medium holds neither what programs read nor what they write now.
+                // After a failed sync the durable contents differ from `bytes`, so use the saved copy.
                 let held = failedSectors.remove(at: position).bytes
                 if held.isEmpty { freshSectors.append(sector) } else { undoSectors.append(sector) }
                 undoBytes += held

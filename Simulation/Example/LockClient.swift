@@ -1,20 +1,20 @@
-// LockClient.swift: clients that take a lock in turn, and the rule that only one has it.
-// Belongs here: the example of Documentation/Simulation.md, as somebody else would write it: it imports `Simulation`
-// and nothing more. Never here: faults (lock.txt).
+// LockClient.swift: clients that compete for a lock, and a check of mutual exclusion.
+// Belongs here: the example of Documentation/Simulation.md, written as an outside user would: it imports only
+// `Simulation`. Never here: faults (lock.txt).
 
 import Simulation
 
-/// What all clients of one world know of the lock, together.
+/// Tracks which clients of a world believe that they hold the lock.
 final class Lock {
-    /// From when on a client counts the time that its lease has.
+    /// The moment from which a client counts its lease's TTL.
     enum LeaseStart {
-        /// From when it asked: the lease lives longer than the client believes.
+        /// When the request was sent; safe, because the lease outlives the client's estimate.
         case request
-        /// From the answer, which may have been on its way for long: the classic mistake.
+        /// When the response arrived; the classic bug, because the response may have been delayed.
         case response
     }
 
-    /// The key that whoever has the lock has made.
+    /// The key that the lock holder creates.
     static let key = Array("lock".utf8)
 
     private let world: World
@@ -27,7 +27,7 @@ final class Lock {
         self.leaseStart = leaseStart
     }
 
-    /// Adds clients to a world, and the rule.
+    /// Adds four clients to a world, and a check that the lock is acquired at least once.
     static func prepare(_ world: World, countingFrom leaseStart: LeaseStart) {
         let lock = Lock(world, leaseStart)
         lock.clients = (100..<104).map { LockClient(world, number: $0, lock) }
@@ -37,7 +37,7 @@ final class Lock {
         }
     }
 
-    /// A client believes to have the lock, or to have it for longer.
+    /// Checks mutual exclusion when a client acquires the lock or renews its lease.
     fileprivate func isHeld(by client: LockClient, isNew: Bool) {
         if isNew { acquisitions += 1 }
         guard client.microsecondsLeft > 0 else { return }
@@ -52,17 +52,17 @@ final class Lock {
     }
 }
 
-/// Takes the lock, works under it for a while and gives it back, over and over.
+/// Repeatedly acquires the lock, holds it for a while and releases it.
 final class LockClient: SimulatedClient {
     private let world: World
     let number: Int
-    /// Has the clients, and must not be held by them: a world whose clients hold each other is never freed.
+    /// Unowned because `Lock` holds the clients, and a retain cycle would leak the world.
     private unowned let lock: Lock
     private var isStopped = false
     private(set) var isBusy = false
-    /// The lease under which it has the lock, or tries to get it.
+    /// The lease attached to the lock key.
     private var lease: Int64 = 0
-    /// Until when that lives, as far as the client knows.
+    /// The client's estimate of when the lease expires.
     private var leaseEnd = Moment.zero
     private var hasLock = false
     private var workEnd = Moment.zero
@@ -73,7 +73,7 @@ final class LockClient: SimulatedClient {
         (self.world, self.number, self.lock) = (world, number, lock)
     }
 
-    /// For how long it believes to have the lock yet.
+    /// How much longer the client believes that it holds the lock.
     var microsecondsLeft: UInt64 { hasLock ? leaseEnd.since(world.now) : 0 }
 
     func start() { schedule(.milliseconds(100)) { $0.begin() } }
@@ -108,13 +108,12 @@ final class LockClient: SimulatedClient {
         }
     }
 
-    /// Notes how long the lease has, as an answer says.
     private func extendLease(for seconds: Int64, since requestedAt: Moment) {
         let start = lock.leaseStart == .request ? requestedAt : world.now
         leaseEnd = start.after(microseconds: .seconds(UInt64(seconds)))
     }
 
-    /// Makes the key, unless it is there.
+    /// Creates the lock key if it does not exist.
     private func acquire() {
         let isFree = Compare(KeySpan(Lock.key), .equal, .createRevision(0))
         let put = Put(Lock.key, Array("\(number)".utf8), lease: lease)
@@ -128,7 +127,7 @@ final class LockClient: SimulatedClient {
         }
     }
 
-    /// Goes on as long as there is work and the lease lives.
+    /// Renews the lease until the work is done or the lease expires, then releases the lock.
     private func work() {
         guard world.now < workEnd, microsecondsLeft > 0 else { return release() }
         schedule(.seconds(UInt64(Self.leaseSeconds)) / 5) { client in

@@ -1,5 +1,5 @@
-// main.swift: a simulation with clients of its own: a lock under a lease. `make harness` runs it.
-// Belongs here: who takes part. Never here: what a client does (LockClient.swift), the faults (lock.txt).
+// main.swift: an example simulation with custom clients: a lease-based lock. `make harness` runs it.
+// Belongs here: adding the clients. Never here: their behavior (LockClient.swift), the faults (lock.txt).
 // Documentation/Simulation.md, "Quick start", begins with this.
 
 import SimulationCommand

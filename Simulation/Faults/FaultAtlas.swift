@@ -1,26 +1,24 @@
-// FaultAtlas.swift: which data may be damaged, so that a good copy of everything stays.
-// Belongs here: the rule. Never here: doing damage (FaultPlan+Disks.swift).
-// Source: TigerBeetle's fault atlas: a cluster can be asked to survive whatever leaves it one good copy.
+// FaultAtlas.swift: limits corruption so that an intact copy of all data remains.
+// Belongs here: the limits. Never here: injecting corruption (FaultPlan+Disks.swift).
+// Source: TigerBeetle's fault atlas: a cluster must survive any faults that leave one intact copy.
 //
-// Two rules, never mixed on one machine. Expendable machines, a minority and always the same, may lose any byte. On
-// the others single pages of the database may go bad, but a page on at most one of them. Only the end of a few seeds
-// knows no rule (`FaultPlan.ruin`).
+// A fixed minority of machines is expendable and may lose any data. On the other machines only database pages may be
+// corrupted, each page on at most one machine. A few seeds ignore these limits at the end of the run
+// (`FaultPlan.corruptAllReplicas`).
 
-/// What has been damaged, and what may be.
 struct FaultAtlas {
-    /// A minority of the machines that may lose everything.
+    /// The minority of machines that may lose all their data.
     private(set) var expendable: [Int] = []
-    /// On which of the other machines a page is bad, or was.
+    /// Every page ever corrupted on a machine that is not expendable.
     private var corruptPages: [(page: UInt32, machine: Int)] = []
 
     init() {}
 
-    /// - Parameter machines: all of them, in an order by chance.
+    /// - Parameter machines: all machines, in random order.
     init(machines: [Int]) {
         expendable = Array(machines.prefix((machines.count - 1) / 2))
     }
 
-    /// Whether a page may go bad on a machine.
     func mayCorrupt(_ machine: Int, _ page: UInt32) -> Bool {
         expendable.contains(machine)
             || !corruptPages.contains { $0.page == page && $0.machine != machine }
@@ -28,8 +26,8 @@ struct FaultAtlas {
 
     /// Whether a machine may crash.
     ///
-    /// A page that went bad beneath a checkpoint which a crash then tears can't be told from the tear: the
-    /// member refuses to start, and is lost as a whole. That may happen to the minority only.
+    /// If a crash tears a checkpoint, recovery cannot distinguish an already corrupt page from a torn write. The member
+    /// then refuses to start and is lost, which is allowed only for expendable machines.
     func mayCrash(_ node: SimulatedNode) -> Bool {
         expendable.contains(node.machine) || node.disk.corruptPages.isEmpty
     }

@@ -1,7 +1,7 @@
 // FaultCounter.swift: which faults happened, and how often.
-// Belongs here: the kinds and counting. Never here: causing them (FaultPlan.swift).
+// Belongs here: fault kinds and counts. Never here: injecting faults (FaultPlan.swift).
 
-/// The kinds of faults that the world can cause.
+/// The kinds of faults that a world can inject.
 public enum FaultKind: Int, CaseIterable, Sendable {
     // Network.
     case messageLost, messageDuplicated, connectionReset, halfOpen, partition, oneWayCut, clog
@@ -17,10 +17,10 @@ public enum FaultKind: Int, CaseIterable, Sendable {
     // Clients.
     case clientCut, clientSlow, clientPause
 
-    /// As reports and scenarios show it.
+    /// The name used in reports.
     public var name: String { "\(self)" }
 
-    /// Whether a disk counts it, for each operation that it befalls: it may be switched on and strike nothing.
+    /// Whether the disk counts this kind per affected operation, because an enabled fault may never trigger.
     var isCountedByDisk: Bool {
         switch self {
         case .readError, .writeError, .syncError, .diskFull, .misdirectedWrite: true
@@ -31,10 +31,10 @@ public enum FaultKind: Int, CaseIterable, Sendable {
 
 /// Counts faults by kind.
 public final class FaultCounter {
-    /// How often each kind happened, in the order of the kinds.
+    /// The count of each kind, indexed by its raw value.
     public private(set) var counts = [Int](repeating: 0, count: FaultKind.allCases.count)
 
-    /// Nothing counted yet.
+    /// Creates a counter with all counts at zero.
     public init() {}
 
     func count(_ kind: FaultKind) { counts[kind.rawValue] += 1 }

@@ -1,9 +1,9 @@
-// FaultPlan+Clients.swift: faults that befall clients, and their ways to the machines.
-// Belongs here: choosing victims, and for how long. Never here: what a fault does to a client (ClientLinks.swift).
-// None outlasts the phase in which things break: what is healed then has to serve at once.
+// FaultPlan+Clients.swift: faults of clients and of their links to the machines.
+// Belongs here: choosing victims and durations. Never here: the effect on a client (ClientLinks.swift).
+// All of these faults end with the fault phase, because the healed cluster must serve clients immediately.
 
 extension FaultPlan {
-    /// A client is cut off from some machines, or from all; now and then its connections break at once.
+    /// Partitions a client from some or all machines, and sometimes resets its connections.
     func cutClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
         let links = world.clients.links
@@ -17,7 +17,6 @@ extension FaultPlan {
         if resets { world.clients.breakConnections(of: client, with: machines) }
     }
 
-    /// All that a client sends and gets takes longer.
     func slowClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
         let added = world.faultRandom.within(Self.clientDelays)
@@ -25,14 +24,14 @@ extension FaultPlan {
         world.clients.links.slow(client, by: added, until: end)
     }
 
-    /// A client does nothing, and finds all that came meanwhile when it goes on.
+    /// Pauses a client; responses queue up until it resumes.
     func pauseClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
         let end = note(.clientPause, of: client, "", duration)
         world.clients.links.pause(client, until: end)
     }
 
-    /// What `clientslow` adds to each way.
+    /// The one-way latency that `clientslow` adds.
     private static let clientDelays: ClosedRange<UInt64> = .milliseconds(10)...UInt64.seconds(2)
 
     private func clientVictim() -> Int? {
@@ -40,7 +39,7 @@ extension FaultPlan {
         return count == 0 ? nil : world.faultRandom.below(count)
     }
 
-    /// Counts a fault and writes it into the trace; returns when it ends.
+    /// Counts and traces a fault; returns when it ends.
     private func note(
         _ kind: FaultKind, of client: Int, _ more: String, _ duration: UInt64
     ) -> Moment {

@@ -1,6 +1,6 @@
-// FaultPlan+Disks.swift: disks that are slow, full, broken, or that change what was written.
-// Belongs here: which disk, which file, which page. Elsewhere: FaultAtlas.swift (what may be damaged). Never here:
-// the disk (Disk/).
+// FaultPlan+Disks.swift: slow, full, failing and corrupting disks.
+// Belongs here: choosing the disk, file and page. Elsewhere: the limits on corruption (FaultAtlas.swift). Never here:
+// the disk itself (Disk/).
 
 import Raft
 import Storage
@@ -8,7 +8,7 @@ import Storage
 @testable import Member
 
 extension FaultPlan {
-    /// A disk that is slow, full or returns errors for a while.
+    /// Makes a disk slow, full or failing for `duration`.
     func disk(_ keyword: FaultKeyword, _ duration: UInt64) {
         guard let node = victim() else { return }
         let fault: (kind: FaultKind, settings: [WritableKeyPath<DiskFaults, UInt64>], value: UInt64)
@@ -27,7 +27,7 @@ extension FaultPlan {
         }
         recordFault(fault.kind, [node.machine], duration)
         for setting in fault.settings { node.disk.faults[keyPath: setting] = fault.value }
-        // Only that: another fault of the same disk may have begun meanwhile, or ended.
+        // Restore only these settings: another fault on this disk may have started or ended meanwhile.
         until(duration) { [world] in
             for setting in fault.settings {
                 node.disk.faults[keyPath: setting] = world.setup.disk[keyPath: setting]
@@ -35,33 +35,32 @@ extension FaultPlan {
         }
     }
 
-    /// Bits turn over on a machine of the minority that may lose everything.
+    /// Flips bits in the files of an expendable machine.
     func flip() {
         guard let machine = world.faultRandom.pick(atlas.expendable) else { return }
         let node = world.nodes[machine]
         let files = flippable(node)
-        // A few at once: most bits of a database are never looked at.
+        // Flip several, because most bits of a database are never read.
         let flips = 1 + world.faultRandom.below(8)
         var isFlipped = false
         for _ in 0..<flips { isFlipped = node.disk.flipBit(in: files) || isFlipped }
         if isFlipped { recordFault(.bitFlip, [machine], 0) }
     }
 
-    /// Mostly the database, sometimes what belongs to it, sometimes the log.
+    /// Picks the files to corrupt: usually the database, sometimes its metadata or the log.
     private func flippable(_ node: SimulatedNode) -> [String] {
         switch world.faultRandom.below(10) {
         case 0: return node.disk.files { $0.hasSuffix("/db.pages") }
         case 1: return node.disk.files { $0.hasSuffix("/db.meta") }
         case 2:
-            // Never the newest segment: damage in its last frame is taken for a torn write, which no member
-            // can tell by itself, and a promise would be lost.
+            // Skip the newest segment: corruption in its last frame is indistinguishable from a torn write, so the
+            // member would silently lose a vote or an acknowledged entry.
             let segments = node.process?.segmentPaths ?? []
             return Array(segments.dropLast())
         default: return node.disk.files { $0.hasSuffix("/db") }
         }
     }
 
-    /// Writes of database pages land elsewhere for a while.
     func misdirect(_ duration: UInt64) {
         guard let machine = world.faultRandom.pick(atlas.expendable) else { return }
         let node = world.nodes[machine]
@@ -70,7 +69,7 @@ extension FaultPlan {
         until(duration) { node.disk.faults.misdirects = 0 }
     }
 
-    /// Whether a machine has more than the tables of the founding; of one that is down what it last said counts.
+    /// Whether a machine's log extends past the bootstrap entries; if it is down, uses its last acknowledged index.
     private func hasClientEntries(_ node: SimulatedNode) -> Bool {
         let records = world.invariants.records
         let acknowledged =
@@ -78,17 +77,17 @@ extension FaultPlan {
         return node.process?.replica.node.durable.rawValue ?? acknowledged > Self.bootstrapEntriesMax
     }
 
-    /// Whether all machines know of a cluster, also if one loses its disk.
+    /// Whether every active machine except `lost` has evidence that the cluster exists.
     ///
-    /// Who has no more than the tables of the founding can't say that there is one: it counts as lost as well.
+    /// A member with only the bootstrap entries has no such evidence, so it would count as lost too.
     func isBootstrapped(without lost: SimulatedNode) -> Bool {
         world.nodes.allSatisfy { $0 === lost || $0.isRetired || hasClientEntries($0) }
     }
 
-    /// Entries behind which there are some of clients, whatever elections the founding took.
+    /// An upper bound on the entries that bootstrap writes, including those of repeated elections.
     private static let bootstrapEntriesMax: UInt64 = 20
 
-    /// A machine that may lose everything does, and comes back empty.
+    /// Wipes the disk of an expendable machine and restarts it.
     func loseDisk() {
         guard let machine = world.faultRandom.pick(atlas.expendable) else { return }
         let node = world.nodes[machine]
@@ -96,7 +95,7 @@ extension FaultPlan {
             return
         }
         let raft = leader.replica.node
-        // One at a time, and only a member that the others have: what is being replaced is not lost again.
+        // Lose one disk at a time, and only a current voter's, so that a replacement in progress is not lost again.
         guard world.clients.operators.hasNoLostMember(raft),
             raft.membership.voters.count == world.setup.members, !raft.membership.isJoint,
             raft.membership.voters.contains(where: { $0.rawValue == node.identity.memberID }),
@@ -106,7 +105,7 @@ extension FaultPlan {
         world.end(node, .powerLost(.nothing))
         node.disk.wipe()
         node.isWiped = true
-        // Some start it by the command that founded the cluster, and learn from the others that it can't be.
+        // Some operators restart with the original bootstrap command, which the peers must reject.
         let isKnown = leader.directory.members.contains {
             $0.id == node.identity.memberID && !$0.clientURLs.isEmpty
         }
@@ -117,7 +116,7 @@ extension FaultPlan {
         world.requestIdentity(node)
     }
 
-    /// Many pages go bad on every machine at once: of some there is no good copy any more.
+    /// Corrupts the same pages on every machine, so that no intact copy of them remains.
     func corruptAllReplicas() {
         let pages = world.nodes.map(\.disk.databasePages).max() ?? 0
         for page in 0..<pages where world.faultRandom.chance(percent: Self.corruptedPercent) {
@@ -128,11 +127,11 @@ extension FaultPlan {
 
     private static let corruptedPercent: UInt64 = 30
 
-    /// Whether pages of one machine may go bad as the other one stands.
+    /// Whether pages on `node` may be corrupted, given the state of `other`.
     ///
-    /// Where logs reach back to the beginning, a good copy of each page is enough, however old: the log brings it up to
-    /// date. Elsewhere one machine at a time beyond the expendable ones, and none while a member is lost: two damaged
-    /// ones, of which one is behind, may need a third that hands them a whole state.
+    /// If the whole log is retained, one intact copy of each page suffices, however old, because replay updates it.
+    /// Otherwise only one non-expendable machine may be corrupt at a time, and none while a member is lost: two corrupt
+    /// members, one of them lagging, may need a full snapshot from a third.
     private func mayRot(_ node: SimulatedNode, beside other: SimulatedNode) -> Bool {
         if other === node || world.setup.logRetentionBytes >= Self.wholeLogBytes { return true }
         return !other.isRetired && !other.isWiped
@@ -143,7 +142,7 @@ extension FaultPlan {
     /// More than any run writes.
     private static let wholeLogBytes = 64 << 20
 
-    /// Bits of some pages turn over on any machine, as long as another has the page whole.
+    /// Corrupts a few pages on any machine, provided that another machine has them intact.
     func rot() {
         guard let node = victim(), world.nodes.allSatisfy({ mayRot(node, beside: $0) }) else {
             return

@@ -1,10 +1,10 @@
-// FaultPlan+Leader.swift: failures of the leader that leave a quorum, and the rule that they fail no request.
-// Belongs here: the fault `leader` and that rule. Never here: whether responses are right (Checkers/).
+// FaultPlan+Leader.swift: leader failures that leave a quorum, and the check that no request fails because of them.
+// Belongs here: the fault `leader` and that check. Never here: checking the content of responses (Checkers/).
 
 @testable import Calls
 
 extension FaultPlan {
-    /// Kills, pauses or isolates the leader, or cuts its power, if the others stay a quorum.
+    /// Kills, pauses, isolates or powers off the leader, if the remaining members form a quorum.
     func failLeader(_ duration: UInt64) {
         guard let leader = world.clients.operators.leader, leader.isAwake(at: world.now),
             !failedLeaders.contains(leader.machine), 2 * (failedLeaders.count + 1) < world.nodes.count
@@ -24,7 +24,7 @@ extension FaultPlan {
 }
 
 extension World {
-    /// Ends the run if a member fails a client's request although the scenario requires responses.
+    /// Fails the run if a running member returns Unavailable although the scenario requires responses.
     ///
     /// - Parameter start: the number of the member's process when the request was sent; nil if it served no clients.
     func checkFailedRequest(_ status: RPCStatus, on node: SimulatedNode, start: Int?) {
@@ -38,6 +38,6 @@ extension World {
 }
 
 extension SimulatedNode {
-    /// The number of its process, if that serves clients.
+    /// The number of the running process; nil unless it serves clients.
     var servingProcess: Int? { process.flatMap { $0.servesClients ? $0.number : nil } }
 }

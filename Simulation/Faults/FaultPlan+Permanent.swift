@@ -1,21 +1,21 @@
-// FaultPlan+Permanent.swift: what stays broken for ever while a healed quorum has to serve.
-// Belongs here: the kinds, breaking and mending. Elsewhere: which machines are healed (World+Phases.swift).
-// A member that is down disturbs nobody: one that is slow, deaf or mute asks for votes, leads, and is waited for.
+// FaultPlan+Permanent.swift: faults that persist while a healed quorum must serve requests.
+// Belongs here: injecting and healing them. Elsewhere: choosing the healed quorum (World+Phases.swift).
+// A slow or half-partitioned member is a harder test than a dead one: it campaigns, leads and delays its peers.
 
 import Storage
 
-/// How a machine outside the healed quorum is broken.
+/// The fault of a machine outside the healed quorum; `deaf` blocks inbound traffic and `mute` outbound.
 enum PermanentFault: CaseIterable {
     case down, paused, cut, deaf, mute, slowDisk, slowProcess
 }
 
 extension FaultPlan {
-    /// Breaks a machine until `healPermanentFaults`.
+    /// Injects a random fault that lasts until `healPermanentFaults`.
     func breakPermanently(_ node: SimulatedNode, by random: inout RandomStream) {
         let kind = random.pick(PermanentFault.allCases) ?? .down
         let resets = random.chance(percent: 50)
         let others = world.nodes.indices.filter { $0 != node.machine }
-        // As long as the proof of liveness may take; `healPermanentFaults` ends it earlier.
+        // Record the maximum duration of the liveness check; `healPermanentFaults` may end the fault earlier.
         recordFault(.brokenForGood, [node.machine], world.setup.livenessMicroseconds)
         world.note(
             .fault, node.machine, UInt64(FaultKind.brokenForGood.rawValue), 0, "permanent: \(kind)")
@@ -24,7 +24,7 @@ extension FaultPlan {
             node.isHeldDown = true
             world.end(node, .killed)
         case .paused:
-            // What lay there from a pause before is done: others may wait for it, and give nothing up that was begun.
+            // First run events parked by an earlier pause: peers may be waiting for them without a timeout.
             world.resume(node)
             node.pausedUntil = .never
         case .cut:
@@ -34,7 +34,7 @@ extension FaultPlan {
         case .slowDisk: node.disk.faults.syncMicroseconds = .seconds(1)
         case .slowProcess: node.turnMicroseconds = .milliseconds(200)
         }
-        // What was down before is as broken as it was to be.
+        // If the machine was down, start it, so that it shows the chosen fault.
         if kind != .down { world.start(node) }
     }
 
@@ -42,7 +42,7 @@ extension FaultPlan {
         for link in links { world.network.block(from: link.from, to: link.to, resets: resets) }
     }
 
-    /// Lets disks that are slower than elections be so on all machines until `healPermanentFaults`.
+    /// Keeps all disks slow until `healPermanentFaults`, in worlds whose syncs are slower than elections.
     func keepDisksSlow() {
         guard world.setup.hasSlowDisks else { return }
         recordFault(.diskStall, Array(world.nodes.indices), world.setup.livenessMicroseconds)
@@ -51,7 +51,7 @@ extension FaultPlan {
         }
     }
 
-    /// Mends everything that `breakPermanently` broke, and disks that were kept slow.
+    /// Undoes `breakPermanently` and `keepDisksSlow`.
     func healPermanentFaults() {
         world.note(.healed, -1, 1)
         world.network.healAll()

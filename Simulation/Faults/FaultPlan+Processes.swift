@@ -1,4 +1,4 @@
-// FaultPlan+Processes.swift: processes that stall, are slow or never get going, and clocks that go wrong.
+// FaultPlan+Processes.swift: paused, slow, restarting and crash-looping processes, and clock faults.
 // Belongs here: choosing victims. Elsewhere: crashes (FaultPlan.swift). Never here: the process, the clock (Node/).
 
 import Storage
@@ -11,7 +11,7 @@ extension FaultPlan {
         world.schedule(at: node.pausedUntil) { [world] in world.resume(node) }
     }
 
-    /// The machines' processes are stopped in good order and started again in turn, each when all others run.
+    /// Gracefully restarts the next machine in round-robin order, if all machines are running.
     func rollingRestart(_ duration: UInt64) {
         guard world.nodes.allSatisfy({ $0.isRetired || $0.process?.acceptsCalls ?? false }) else {
             return
@@ -20,7 +20,6 @@ extension FaultPlan {
         restart(world.nodes[(rollingRestartCount - 1) % world.nodes.count], duration)
     }
 
-    /// A process is stopped in good order and started again.
     func restart(_ duration: UInt64) {
         if let node = victim() { restart(node, duration) }
     }
@@ -33,7 +32,6 @@ extension FaultPlan {
         }
     }
 
-    /// A process that a supervisor starts again whenever it dies, and that does so at once.
     func restartLoop(_ duration: UInt64) {
         guard let node = victim(), atlas.mayCrash(node) else { return }
         recordFault(.restartLoop, [node.machine], duration)
@@ -56,7 +54,7 @@ extension FaultPlan {
         }
     }
 
-    /// A process starts: on a machine whose power has gone before it may go again meanwhile, at any write.
+    /// May arm a power loss during startup, on a machine that has lost power before.
     func willStart(_ node: SimulatedNode) {
         guard node.disk.hasLostPower, !isOver, atlas.mayCrash(node),
             world.faultRandom.chance(percent: 25)
@@ -64,10 +62,10 @@ extension FaultPlan {
         node.disk.operationsLeft = world.faultRandom.below(Self.startOperationsMax)
     }
 
-    /// A start takes some ten operations that change something, one that installs a snapshot many more.
+    /// Startup performs about ten disk mutations, and many more if it installs a snapshot.
     private static let startOperationsMax = 40
 
-    /// The power went while a process started, and is soon back.
+    /// Handles a power loss during startup, and restarts the machine shortly afterward.
     func losePowerAtStart(_ node: SimulatedNode) {
         world.faults.count(.tornWrite)
         world.marks.reach(.startCutShort)
@@ -76,7 +74,7 @@ extension FaultPlan {
         let duration = world.faultRandom.within(UInt64.milliseconds(1)...UInt64.milliseconds(100))
         recordFault(.powerLoss, [node.machine], duration)
         node.disk.powerLost(loss)
-        // A snapshot may be written over half of the file.
+        // A snapshot may have partly overwritten the database file.
         node.isFileTorn = true
         until(duration) { [self] in world.start(node) }
     }

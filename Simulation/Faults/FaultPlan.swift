@@ -1,53 +1,49 @@
-// FaultPlan.swift: makes the faults of a run happen, and ends them.
-// Belongs here: choosing victims. Elsewhere: +Disks (disks, and keeping a good copy of everything), +Processes
-// (processes and clocks), +Clients, +Lasting (what stays broken). Never here: what a fault does to a part.
+// FaultPlan.swift: schedules, injects and heals the faults of a run.
+// Belongs here: choosing victims. Elsewhere: disk, process, client, leader and permanent faults (FaultPlan+*.swift).
+// Never here: the effect of a fault on a component (Disk/, Network/, Node/).
 
 import Synchronization
 
-/// A fault that came by a rule.
+/// One firing of a `FaultRule`.
 struct FaultOccurrence: Equatable {
     let keyword: FaultKeyword
-    /// How often the word had come then, this time included.
+    /// The ordinal among the faults with this keyword, from 1.
     let number: Int
 }
 
-/// The faults of one world.
 final class FaultPlan {
     unowned(unsafe) let world: World
-    /// No fault begins any more.
+    /// Whether the fault phase has ended, so that no new fault starts.
     private(set) var isOver = false
-    /// Faults that happened, for pictures.
+    /// The injected faults, for the HTML timeline.
     private(set) var bands: [FaultBand] = []
-    /// Faults that came by rules, in this order; those that are left out of the run, too.
+    /// All rule firings in order, including those that `RunChange` omits.
     private(set) var occurrences: [FaultOccurrence] = []
-    /// How to end what lasts, with the number that its own end knows it by.
+    /// The action that heals each active fault, with an ID by which its timer finds it.
     private var activeFaults: [(number: Int, end: () -> Void)] = []
     private var count = 0
-    /// How long the next member stays away that votes, or wins an election; nil if none is to crash.
+    /// The downtime of the next member that votes, or wins an election; nil if no such crash is armed.
     private var awaitsVoter: UInt64?
     private var awaitsWinner: UInt64?
-    /// The same for the next member that writes a checkpoint.
+    /// The downtime of the next member that writes a checkpoint; nil if no such crash is armed.
     private var awaitsCheckpoint: UInt64?
-    /// The same for the next leader that sends an incomplete batch.
+    /// The downtime of the next leader that sends an incomplete batch; nil if no such crash is armed.
     private var awaitsSplit: UInt64?
-    /// What may be damaged for ever.
     var atlas = FaultAtlas()
-    /// Machines whose turn it was in `roll`.
+    /// The number of restarts by the fault `roll`, which selects the next machine.
     var rollingRestartCount = 0
-    /// Machines that the fault `leader` has struck, until they are back.
+    /// Machines hit by the fault `leader` that have not yet rejoined.
     var failedLeaders: [Int] = []
 
     init(world: World) {
         self.world = world
     }
 
-    /// Lets the rules of the setup begin.
     func begin() {
         atlas = FaultAtlas(machines: world.faultRandom.reordered(Array(world.nodes.indices)))
         for (position, rule) in world.setup.rules.enumerated() { schedule(rule, at: position, round: 1) }
     }
 
-    /// Ends all faults.
     func heal() {
         isOver = true
         world.buggify.isOver = true
@@ -63,7 +59,7 @@ final class FaultPlan {
         world.network.settings.duplicates = 0
         world.network.settings.resets = 0
         world.network.settings.reorders = 0
-        // A path of two messages may be full of heartbeats for ever, so that no question gets through.
+        // A link that holds only two messages can stay full of heartbeats forever and starve requests.
         world.network.settings.capacity = NetworkSettings().capacity
         for node in world.nodes {
             node.disk.faults = DiskFaults()
@@ -75,15 +71,15 @@ final class FaultPlan {
         world.note(.healed, -1)
     }
 
-    /// The world is over: what would have ended never does.
+    /// Drops the pending heal actions when the world is torn down.
     func release() { activeFaults = [] }
 
-    /// Lets the fault of a rule come, and then again.
+    /// Schedules a rule's next fault, which in turn schedules the following one.
     ///
-    /// Each time has dice of its own: whatever others draw, and whether they are left out, changes nothing for it.
-    /// Only what follows from a fault later, such as the next crash of a loop, draws from the common ones.
+    /// Each occurrence has its own PRNG, so omitting other faults does not change it. Only delayed effects, such as the
+    /// next crash of a crash loop, use the shared `faultRandom`.
     private func schedule(_ rule: FaultRule, at ruleIndex: Int, round: UInt64) {
-        // Small numbers are the world's own.
+        // Low stream numbers are reserved for the world.
         let number = UInt64(ruleIndex + 1) << 32 | round
         var random = RandomStream(seed: world.setup.seed, .faults, number: number)
         let pause = random.within(rule.every)
@@ -154,7 +150,7 @@ final class FaultPlan {
         world.note(.fault, machines.first ?? -1, UInt64(kind.rawValue), duration, kind.name)
     }
 
-    /// Ends a fault after a while, or when all are healed.
+    /// Runs `end` after `duration`, or earlier if all faults are healed.
     func until(_ duration: UInt64, _ end: @escaping () -> Void) {
         count += 1
         let number = count
@@ -293,7 +289,7 @@ final class FaultPlan {
         guard atlas.mayCrash(node) else { return }
         let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
         if world.faultRandom.chance(percent: 50), let process = node.process {
-            // In the midst of a write: what is under way is done in part.
+            // Cut the power in the middle of a write, so that it is torn.
             world.faults.count(.tornWrite)
             node.disk.operationsLeft = world.faultRandom.below(4)
             process.flushBeforePowerLoss()
@@ -301,23 +297,24 @@ final class FaultPlan {
         stop(node, .powerLost(loss), .powerLoss, duration)
     }
 
-    /// A member has voted for another.
+    /// Called when a member grants a vote; triggers an armed `voter` fault.
     func voted(_ node: SimulatedNode) {
         guard let duration = awaitsVoter, !isOver else { return }
         awaitsVoter = nil
         crashSoon(node, duration)
     }
 
-    /// A member has become the leader.
+    /// Called when a member becomes leader; triggers an armed `winner` fault.
     func won(_ node: SimulatedNode) {
         guard let duration = awaitsWinner, !isOver else { return }
         awaitsWinner = nil
         crashSoon(node, duration)
     }
 
-    /// A leader has sent a part of a batch that is not the last; returns until when its Raft messages are lost.
+    /// Called when a leader sends a non-final part of a batch; triggers an armed `split` fault.
     ///
-    /// Its power fails at that moment, when the part has arrived: a crash drops what is in flight.
+    /// Returns the time until which the leader's later Raft messages are dropped. The power fails only then, because an
+    /// immediate crash would drop the part in flight.
     func sentPart(_ node: SimulatedNode) -> Moment? {
         guard let duration = awaitsSplit, !isOver else { return nil }
         awaitsSplit = nil
@@ -328,10 +325,10 @@ final class FaultPlan {
         return end
     }
 
-    /// A member has begun a checkpoint: the log has yet to save what it is about to do.
+    /// Called when a checkpoint starts, before the log has persisted its intent record.
     ///
-    /// Half of these faults strike then, while the log takes its time: what is written before it has that intent can't
-    /// be made good.
+    /// Half of the time, triggers an armed `checkpoint` fault while stalling the log. Any page written before the
+    /// intent is durable would then be unrecoverable.
     func beginsCheckpoint(_ process: MemberProcess) {
         guard let duration = awaitsCheckpoint, !isOver, atlas.mayCrash(process.node),
             world.faultRandom.chance(percent: 50)
@@ -348,10 +345,10 @@ final class FaultPlan {
         }
     }
 
-    /// Time for a few steps of a checkpoint that does not wait.
+    /// Long enough for a few steps of a checkpoint that does not wait for its intent record.
     private static let syncsBeforePowerLoss: UInt64 = 8
 
-    /// A member writes pages of a checkpoint into its database file.
+    /// Called when a checkpoint writes database pages; may trigger an armed `checkpoint` fault.
     func writesCheckpoint(_ node: SimulatedNode) {
         guard let duration = awaitsCheckpoint, !isOver, atlas.mayCrash(node),
             world.faultRandom.chance(percent: 50)
@@ -364,7 +361,7 @@ final class FaultPlan {
             let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
             stop(node, .powerLost(loss), .powerLoss, duration)
         }
-        // At the first write that fails, before the member can stop because of it; at the latest after a while.
+        // Cut the power at the first failed write, before the member can react to it, or after 5 ms at the latest.
         node.disk.operationsLeft = world.faultRandom.below(16)
         node.disk.onPowerLoss = { [world] in world.schedule(after: 0, strike) }
         world.schedule(after: .milliseconds(5), strike)

@@ -1,77 +1,77 @@
-// FaultRule.swift: one kind of fault that comes again and again.
-// Belongs here: the words of scenarios for faults. Never here: their effect (FaultPlan.swift).
+// FaultRule.swift: a recurring fault in a scenario.
+// Belongs here: the fault keywords of scenario files. Never here: their effect (FaultPlan.swift).
 
-/// What a scenario can make happen to machines.
+/// The faults that a scenario can name.
 enum FaultKeyword: String, CaseIterable {
-    /// Two halves that can't hear each other.
+    /// Splits the machines into two sides that cannot reach each other.
     case partition
-    /// One machine is cut off.
+    /// Partitions one machine from all others.
     case isolate
-    /// One way between two machines is cut.
+    /// Blocks one direction of a link.
     case oneway
-    /// One machine hears nobody, or is heard by nobody.
+    /// Blocks all inbound or all outbound traffic of one machine.
     case asymmetric = "asymmetric"
-    /// The way between two machines comes and goes quickly.
+    /// Repeatedly blocks and unblocks a link.
     case flap
-    /// One way between two machines is slow.
+    /// Adds latency to one direction of a link.
     case clog
-    /// Messages of one kind don't get through one way.
+    /// Drops one kind of message in one direction of a link.
     case filter
-    /// One machine is not where the table of members says: only connections that it makes itself stand.
+    /// Moves a machine away from its address in the member table, so that only connections it dials work.
     case relocate
-    /// A process is killed, or its machine loses power, and starts again.
+    /// `crash` kills a process and `power` cuts its machine's power; the process then restarts.
     case crash
     case power
-    /// The leader is killed, paused, isolated or loses its power, if a quorum remains.
+    /// Kills, pauses, isolates or powers off the leader, if a quorum remains.
     case leader
-    /// A member that has just voted, or won an election, crashes and is back at once.
+    /// Cuts a member's power just after it votes or wins an election.
     case voter, winner
-    /// A member that has begun to write a checkpoint loses its power in the midst of it, and is back at once.
+    /// Cuts a member's power during a checkpoint.
     case checkpoint
-    /// A leader that has sent only some parts of a split batch loses its power.
+    /// Cuts the leader's power after it has sent only some parts of a split batch.
     case split
-    /// All processes at once.
+    /// Cuts the power of all machines at once.
     case blackout
-    /// A process stops in good order and starts again.
+    /// Restarts a process gracefully.
     case restart
-    /// The same on one machine after the other, as in an upgrade.
+    /// Restarts the machines gracefully one after another, as in a rolling upgrade.
     case roll
-    /// A process is killed as soon as it has started, over and over.
+    /// Repeatedly kills a process soon after it starts.
     case loop
-    /// A process does nothing for a while.
+    /// Suspends a process, like SIGSTOP.
     case pause
-    /// A process takes long for each of its turns, and so applies slowly.
+    /// Delays each turn of a process, so that it applies entries slowly.
     case slow
-    /// A machine's clock moves ahead, or stands still for a while.
+    /// Moves a machine's clock forward, or stops it for a while.
     case jump, freeze
-    /// A disk takes long, has no space, returns errors.
+    /// Makes a disk slow, full, or return I/O errors.
     case slowdisk, fulldisk, baddisk
-    /// Bits of files turn over: of the database, of its checksums, of the log; on a minority at most.
+    /// Flips bits in the database, its checksums or the log, on a minority of machines at most.
     case flip
-    /// Writes to a database file land on another page of it, on a minority at most.
+    /// Sends database writes to the wrong page, on a minority of machines at most.
     case misdirect
-    /// Bits of database files turn over on every machine, but never on all in the same page.
+    /// Corrupts database pages on any machine, but always leaves an intact copy of each page.
     case rot
-    /// A machine with its disk is gone for good; another takes its place.
+    /// Permanently destroys a machine and its disk; a new machine replaces it.
     case wipe
-    /// A machine loses its disk and starts again under its old address: the members give it a new identity.
+    /// Wipes a machine's disk; it restarts at its old address and gets a new member ID.
     case lostdisk
-    /// Leadership is moved by request.
+    /// Requests a leadership transfer.
     case transfer = "transfer"
-    /// A member is added as a learner and promoted, or removed.
+    /// Adds and promotes a learner, or removes a member.
     case churn
-    /// Several changes of the members are asked for at the same time.
+    /// Requests several membership changes concurrently.
     case concurrentChurn = "concurrent-churn"
-    /// There are to be more members, or fewer, where they organise themselves.
+    /// Changes the desired cluster size under automatic membership.
     case scale
-    /// A client is cut off from some machines or all.
+    /// Partitions a client from some or all machines.
     case clientcut
-    /// What a client sends and gets takes long.
+    /// Adds latency to a client's links.
     case clientslow
-    /// A client does nothing for a while.
+    /// Suspends a client.
     case clientpause
 
-    /// Whether it takes a time: how long it lasts, or a machine stays away; of `jump`, how far the clock goes.
+    /// Whether the fault takes a duration: its length, the machine's downtime, or the distance of a `jump`.
     var hasDuration: Bool {
         switch self {
         case .partition, .isolate, .oneway, .asymmetric, .flap, .clog, .filter, .relocate, .crash,
@@ -85,14 +85,13 @@ enum FaultKeyword: String, CaseIterable {
         }
     }
 
-    /// Whether it befalls a client and not the cluster.
     var affectsClients: Bool { [.clientcut, .clientslow, .clientpause].contains(self) }
 }
 
-/// A fault with how often it comes and how long it lasts, in microseconds.
+/// A fault with its interval and duration, in microseconds.
 struct FaultRule: Equatable {
     let keyword: FaultKeyword
     var every: ClosedRange<UInt64>
-    /// Nothing but 0 for words that take no time.
+    /// `0...0` for keywords that take no duration.
     var duration: ClosedRange<UInt64>
 }

@@ -1,10 +1,10 @@
-// RandomDetector.swift: a failure detector that answers at random, to show that safety depends on none.
-// Belongs here: its answers. Never here: which worlds have it (Swarm.swift).
+// RandomDetector.swift: a failure detector with random timeouts, to show that safety does not depend on timing.
+// Belongs here: drawing the timeouts. Never here: which worlds use it (Swarm.swift).
 
 import Raft
 import Synchronization
 
-/// Draws new timeouts at random events, including absurd ones, until the faults of its world are healed.
+/// Draws new timeouts, including absurd ones, on random events until the world's faults are healed.
 struct RandomDetector: FailureDetector {
     /// Shared by the detectors of one world.
     final class Switch: Sendable {
@@ -31,7 +31,7 @@ struct RandomDetector: FailureDetector {
 
     mutating func observe(_ event: DetectorEvent) {
         realDetector.observe(event)
-        // Some answers have to last, or no leader would ever commit anything.
+        // Timeouts must sometimes stay unchanged, or no leader would ever commit anything.
         guard random.next(below: 4) == 0 else { return }
         drawn = Timeouts(
             suspicion: random.next(below: 2) == 0 ? nil : draw(around: defaults.election / 2),

@@ -1,10 +1,9 @@
-// Swarm.swift: a seed draws its own settings from the ranges of a scenario.
-// Belongs here: drawing. Never here: what the settings do.
-// Each seed leaves some faults out: what they would hide then shows (Groce et al., "Swarm testing", 2012).
+// Swarm.swift: draws a seed's random settings from the ranges in a scenario.
+// Belongs here: choosing the settings. Never here: their effect.
+// Each seed omits some faults, to expose bugs that those faults would mask (Groce et al., "Swarm testing", 2012).
 
 @testable import Services
 
-/// Draws settings.
 enum Swarm {
     static func setup(_ scenario: Scenario, seed: UInt64) -> WorldSetup {
         var random = RandomStream(seed: seed, .swarm)
@@ -40,7 +39,7 @@ enum Swarm {
         }
         setup.scrubbedPages = Int(random.within(1...16))
         setup.appendBytesMax = random.chance(percent: 50) ? 1 << 20 : Int(random.within(1...2000))
-        // Drawn apart: what other scenarios draw stays as it was.
+        // Use a separate random stream, so that these settings do not change the values of the others.
         var extraRandom = RandomStream(seed: seed, .swarm, number: 1)
         setup.network.reorders = extraRandom.within(scenario.reorder)
         setup.buggifyPerMillion = extraRandom.within(scenario.buggify)
@@ -55,9 +54,10 @@ enum Swarm {
         }
         let upgrades = extraRandom.within(scenario.upgrade)
         setup.isUpgraded = extraRandom.chance(perMillion: upgrades)
-        // All later tables come in one entry: some 20 KB, of which a smaller segment takes no more than a quarter.
+        // An upgrade adds all newer tables in one entry of about 20 KB, and an entry may fill only a quarter of a
+        // segment.
         if setup.isUpgraded { setup.segmentBytes = 256 << 10 }
-        // A checkpoint's intent has nine bytes for each page that changed: large values change thousands between two.
+        // A checkpoint's intent record takes nine bytes per changed page, and large values change thousands of pages.
         if scenario.workloads.contains(where: { $0.kind == .kv && $0["size"] > 4096 }) {
             setup.segmentBytes = 512 << 10
         }
@@ -89,11 +89,11 @@ enum Swarm {
             setup.makeDetector = { RandomDetector($0, until: healing) }
         }
         setup.requiresResponses = scenario.requiresResponses
-        // A link that overflows loses messages, and then no deadline holds.
+        // A full link drops messages, which would make requests miss their deadlines.
         if setup.requiresResponses { setup.network.capacity = .max }
     }
 
-    /// From which length values are encoded and batches are split: in many worlds even the smallest are.
+    /// Draws the size thresholds for encoding values and splitting batches, often low enough to affect tiny ones.
     private static func drawEncoding(_ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 9)
         if random.chance(percent: 75) { setup.encodedBytesMin = Int(random.within(1...12)) }
@@ -102,20 +102,20 @@ enum Swarm {
         if setup.rules.contains(where: { $0.keyword == .split }), random.chance(percent: 50) {
             (setup.partBytesMax, setup.appendBytesMax) = (Int(random.within(1...500)), 1)
         }
-        // A backup is checked by the hash of its pages, which decoding values changes.
+        // Backups are verified by the hash of their pages, which would change when values are decoded.
         if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
             setup.encodedBytesMin = .max
         }
     }
 
-    /// Memory limits, and how soon revisions are streamed and changed pages are spilled.
+    /// Draws memory limits and the thresholds for streaming revisions and spilling dirty pages.
     private static func drawMemory(_ scenario: Scenario, _ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 10)
         if scenario.memory.upperBound > 0 { setup.memoryLimits = scenario.memory }
         setup.unreadMicroseconds = random.within(scenario.unread)
-        // Congestion would hold the watches back before memory does.
+        // Otherwise stream congestion would throttle watches before the memory limit does.
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
-        // A loop that is low on room for unread events pauses after each step, so tiny steps would take minutes.
+        // An event loop near its limit of unread events pauses after each step, so tiny steps would take minutes.
         if setup.memoryLimits != nil, setup.unreadMicroseconds == 0 {
             setup.watchLimits.unreadBytesMax = WatchLoopLimits().unreadBytesMax
         }
@@ -128,24 +128,23 @@ enum Swarm {
         }
     }
 
-    /// What event loops hold back, and how soon that is too much.
+    /// Draws the buffering limits of event loops.
     private static func drawLoops(_ setup: inout WorldSetup) {
         setup.watchLimits = watchLimits(setup.seed)
         var lagRandom = RandomStream(seed: setup.seed, .swarm, number: 4)
         if lagRandom.chance(percent: 50) { setup.eventWeight = Int(lagRandom.within(1000...1_000_000)) }
-        // Lists of a world all fit into a real member's room.
+        // Lower the limit, because simulated lists are too small to reach the production value.
         var bufferRandom = RandomStream(seed: setup.seed, .swarm, number: 8)
         if bufferRandom.chance(percent: 50) {
             setup.partsEncodedBytesMax = Int(bufferRandom.within(0...2_000_000))
         }
     }
 
-    /// Whether the members found and join by themselves.
     private static func drawAutomaticMembership(_ scenario: Scenario, _ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 7)
         let share = random.within(scenario.automaticMembership)
         setup.hasAutomaticMembership = random.chance(perMillion: share)
-        // Members leave one after the other, each once the next leader has had its connections for a while.
+        // Members are removed one at a time, each only after the leader has been connected for a while.
         if setup.hasAutomaticMembership { setup.livenessMicroseconds += .seconds(120) }
     }
 
@@ -155,11 +154,10 @@ enum Swarm {
         return random.chance(perMillion: share)
     }
 
-    /// Where disks are slower than elections a write may have to wait for many of these, each with several syncs:
-    /// without pre-votes members often campaign again while the last votes are still being saved.
+    /// With disks slower than the election timeout, a write may wait for many elections of several syncs each: without
+    /// pre-vote, members often campaign again while earlier votes are still being persisted.
     private static let syncsPerLivenessCheck: UInt64 = 300
 
-    /// How much the store may hold, and of how much history.
     private static func drawSpace(_ scenario: Scenario, _ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 5)
         if scenario.quota.upperBound > 0 {
@@ -172,10 +170,10 @@ enum Swarm {
         }
     }
 
-    /// More than the clients of a world ever write.
+    /// Raises the quota above what the clients of a world ever write.
     private static let raisedQuotaFactor: Int64 = 64
 
-    /// Worlds are small: half of them have bounds that they reach.
+    /// Lowers the watch limits in half of the worlds, so that small workloads reach them.
     private static func watchLimits(_ seed: UInt64) -> WatchLoopLimits {
         var random = RandomStream(seed: seed, .swarm, number: 3)
         var limits = WatchLoopLimits()

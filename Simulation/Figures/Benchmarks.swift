@@ -1,10 +1,10 @@
-// Benchmarks.swift: what the simulator's speed is measured by.
-// Belongs here: the three loads. Never here: clocks and tables (Run/BenchmarkReport.swift).
-// Source: the figures that Documentation/Simulation.md promises.
+// Benchmarks.swift: workloads that measure the simulator's speed.
+// Belongs here: the three workloads. Never here: timing and output (Run/BenchmarkReport.swift).
+// Source: the performance numbers in Documentation/Simulation.md.
 
-/// Loads of which somebody takes the time.
+/// Benchmark workloads; the caller times them.
 public enum Benchmarks {
-    /// Three members, 200 operations asked a virtual second, and faults: one scenario for all machines.
+    /// A fixed scenario, comparable across hosts: three members, 200 operations per virtual second, and faults.
     static let text = """
         members 3
         duration 60s
@@ -20,18 +20,18 @@ public enum Benchmarks {
         faults all
         """
 
-    /// Runs a seed of the whole server.
+    /// Runs one seed with complete members.
     public static func wholeServer(seed: UInt64) throws(ScenarioError) -> RunResult {
         SimulationRun.world(try ScenarioParser.parse(text, file: "figures"), seed: seed).result
     }
 
-    /// Lets three idle cores run; the inputs that they took, or nil if none of them leads at the end.
+    /// Runs three idle `RaftNode`s; returns the number of inputs processed, or nil if there is no leader at the end.
     public static func raftOnly(virtualSeconds: UInt64) -> Int? {
         var cluster = RaftOnlyCluster(seed: 1)
         return cluster.run(seconds: virtualSeconds) ? cluster.steps : nil
     }
 
-    /// A true history of so many operations with three watches, to be checked.
+    /// Generates a valid history with three watches, to benchmark the checkers.
     public static func history(operations: Int) -> BenchmarkHistory {
         var options = HistoryGenerator.Options()
         options.operations = operations
@@ -48,13 +48,13 @@ public enum Benchmarks {
     }
 }
 
-/// A history with all that checking it needs.
+/// A history with the other inputs of the checkers.
 public struct BenchmarkHistory {
     let history: History
     let terms: LeaseTerms
     let contents: [FinalContent]
 
-    /// Checks it; what is broken, as text.
+    /// Runs the checkers and returns the violations as text.
     public func check() -> [String] {
         HistoryChecker.check(history, terms: terms, contents: contents).map { "\($0)" }
     }

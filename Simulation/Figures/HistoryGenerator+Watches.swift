@@ -1,8 +1,8 @@
-// HistoryGenerator+Watches.swift: true watches over a finished random run.
+// HistoryGenerator+Watches.swift: adds valid watches to a generated history.
 // Belongs here: what each watch receives, and when. Never here: calls (HistoryGenerator.swift).
 
 extension HistoryGenerator {
-    /// Adds watches of random spans, filters and fates.
+    /// Adds watches with random key ranges, filters and interruptions.
     mutating func addWatches(_ count: Int) {
         for number in 0..<count {
             var watch = Watch(
@@ -14,7 +14,7 @@ extension HistoryGenerator {
         }
     }
 
-    /// Adds watches of everything from the first revision on, each revision a response.
+    /// Adds watches of all keys from revision 1, with one response per revision.
     mutating func addLiveWatches(_ count: Int) {
         for number in 0..<count {
             var watch = Watch(client: 100 + number, number: number, span: .everything)
@@ -32,7 +32,7 @@ extension HistoryGenerator {
         }
     }
 
-    /// Watches over one to three streams, each resumed where the last ended.
+    /// Generates one to three attempts, each resuming where the previous one ended.
     private mutating func follow(_ watch: inout Watch) {
         let first = 1 + Int64(draw(UInt64(store.revision)))
         var time = madeAt[Int(first)]
@@ -42,7 +42,7 @@ extension HistoryGenerator {
             time += 1 + draw(50)
             let created = revision(at: time)
             attempt.receipts.append(WatchReceipt(at: time, revision: created, .created))
-            // "From now" may begin anywhere between the request and the reply.
+            // A watch without a start revision may begin anywhere between the request and the response.
             if next == 0 {
                 next = created + 1 - Int64(draw(2)) * (created - revision(at: time - 1))
             }
@@ -66,7 +66,7 @@ extension HistoryGenerator {
         _ attempt: inout WatchAttempt, _ watch: Watch, from next: inout Int64,
         through goal: Int64, _ time: inout UInt64
     ) {
-        // What neither event nor progress told of, the client asks for again after a break.
+        // `next` advances only with an event or a progress notification; the client resumes from there.
         var sent = next
         while sent <= goal {
             let last = min(goal, sent + Int64(draw(4)))

@@ -1,6 +1,6 @@
-// HistoryGenerator.swift: true histories of random concurrent clients, from a seed.
-// Belongs here: clients, time and outcomes. Never here: watches (HistoryGenerator+Watches.swift),
-// what a store does (NaiveStore.swift).
+// HistoryGenerator.swift: generates valid histories of random concurrent clients from a seed.
+// Belongs here: clients, time and outcomes. Never here: watches (HistoryGenerator+Watches.swift), store semantics
+// (NaiveStore.swift).
 import Raft
 
 /// Runs random clients against one naive store.
@@ -30,9 +30,8 @@ struct HistoryGenerator {
     var random: SeededGenerator
     var store = NaiveStore()
     var history = History()
-    /// When each revision came into being.
+    /// The creation time of each revision, indexed by revision.
     var madeAt: [UInt64] = [0, 0]
-    /// The compacted revision with the time of each change.
     var compactions: [(at: UInt64, revision: Int64)] = []
     private var now: UInt64 = 1_000
     private var pendingCalls: [PendingCall?] = []
@@ -47,7 +46,7 @@ struct HistoryGenerator {
         store.window = options.window
     }
 
-    /// No clock drifts here, and ends are at most two seconds late under the one leader.
+    /// The lease checker's assumptions: no clock drift, one leader, and expiry at most two seconds late.
     var terms: LeaseTerms {
         LeaseTerms(lateMax: 2_000_000, leaderPeriods: [LeaseTerms.LeaderPeriod(from: 0, until: .max)])
     }
@@ -106,7 +105,7 @@ struct HistoryGenerator {
         pendingCalls[client] = call
     }
 
-    /// Carries out a call now; the time in the outcome is that of its latest possible return.
+    /// Executes a call now; the outcome's time includes a random response delay.
     private mutating func apply(_ position: Int) -> Operation.Outcome {
         let operation = history.operations[position]
         let at = now + draw(30)

@@ -1,8 +1,8 @@
-// NaiveStore.swift: a second, slow and obvious store, from which true histories are made.
-// Belongs here: etcd's rules written once more. Never here: the checkers' own model.
-// Why: two models written apart agree only where both are right.
+// NaiveStore.swift: a slow, obviously correct store for generating valid histories.
+// Belongs here: a second implementation of etcd's semantics. Never here: the checkers' model (ModelStore.swift).
+// Why: two independently written models are unlikely to share a bug.
 
-/// The whole content at each revision, as plain dictionaries.
+/// Keeps the full contents at each revision in a dictionary.
 struct NaiveStore: Hashable {
     enum Result: Hashable {
         case done(ResponseBody)
@@ -10,13 +10,13 @@ struct NaiveStore: Hashable {
     }
 
     private(set) var revision: Int64 = 1
-    /// The present content, also of a revision under way.
+    /// The current contents, including changes of the revision in progress.
     private(set) var content: [[UInt8]: KeyValue] = [:]
     private(set) var snapshots: [Int64: [[UInt8]: KeyValue]] = [1: [:]]
-    /// The events of each revision, each with what was there before.
+    /// The events of each revision, with previous values.
     private(set) var events: [Int64: [WatchEvent]] = [:]
     var compacted: Int64 = -1
-    /// Older snapshots are dropped; nil keeps all.
+    /// The number of recent snapshots to keep; nil keeps all.
     var window: Int64?
     private var changes: [WatchEvent] = []
 

@@ -1,14 +1,12 @@
-// RaftOnlyCluster.swift: three members of the consensus core that have nothing to do, under virtual time.
-// Belongs here: the loop around the core alone. Never here: stores, clients, faults (World/).
+// RaftOnlyCluster.swift: three idle `RaftNode`s in virtual time.
+// Belongs here: the event loop that drives Raft alone. Never here: stores, clients, faults (World/).
 
 import Raft
 
-/// A cluster of cores without anything around them.
 struct RaftOnlyCluster {
     private var nodes: [RaftNode]
     private var now = Moment.zero
     private var ticks: [UInt64]
-    /// Inputs that the cores took.
     private(set) var steps = 0
 
     private enum Event {
@@ -16,7 +14,7 @@ struct RaftOnlyCluster {
         case message(Message)
     }
 
-    /// Four ticks a heartbeat of 100 ms, as the server has it.
+    /// Four ticks per 100 ms heartbeat, as in the server.
     private static let tickMicroseconds: UInt64 = .milliseconds(25)
     private static let delayMicroseconds: UInt64 = .milliseconds(1)
     private static let members = 3
@@ -33,7 +31,7 @@ struct RaftOnlyCluster {
         ticks = nodes.map { _ in 0 }
     }
 
-    /// Lets virtual time pass; true if somebody leads at the end.
+    /// Runs for `seconds` of virtual time; returns whether there is a leader at the end.
     mutating func run(seconds: UInt64) -> Bool {
         var events = Events()
         for machine in nodes.indices { events.add(now, .wake(machine)) }
@@ -54,7 +52,7 @@ struct RaftOnlyCluster {
         return nodes.contains { $0.role == .leader }
     }
 
-    /// Hands in the ticks until now: those that only count together.
+    /// Delivers the ticks up to now, skipping in bulk those at which nothing is due.
     private mutating func advanceTicks(_ machine: Int, _ events: inout Events) {
         let due = now.microseconds / Self.tickMicroseconds
         while ticks[machine] < due {
@@ -67,7 +65,7 @@ struct RaftOnlyCluster {
         }
     }
 
-    /// A step; what is to be saved is saved at once.
+    /// Steps a node; saves and applies complete immediately.
     private mutating func step(_ input: Input, _ machine: Int, _ events: inout Events) {
         steps += 1
         let effects = nodes[machine].step(input)
@@ -83,9 +81,9 @@ struct RaftOnlyCluster {
         events.add(now.after(microseconds: Self.delayMicroseconds), .message(message))
     }
 
-    /// Events by time, those of one moment in the order in which they came.
+    /// A queue ordered by time, first in, first out for equal times.
     private struct Events {
-        /// A few only; the last happens first.
+        /// Sorted latest first; an array suffices for so few events.
         private var waiting: [(time: Moment, event: Event)] = []
 
         mutating func add(_ time: Moment, _ event: Event) {

@@ -1,6 +1,6 @@
-// GrantHistory.swift: which permissions were given and taken, and what users asked for under them.
-// Belongs here: the record. Never here: whether it is right (Checkers/GrantChecker.swift).
-// Each permission is for keys of its own and given once: so what one allows no other can.
+// GrantHistory.swift: permissions granted and revoked, and the requests that users made under them.
+// Belongs here: the record. Never here: checking it (Checkers/GrantChecker.swift).
+// Each permission covers distinct keys and is granted once, so at most one permission can allow a request.
 
 /// Permissions and their use; times as in `Operation`.
 package struct GrantHistory: Sendable {
@@ -9,7 +9,6 @@ package struct GrantHistory: Sendable {
         case read = 0
         case write, readWrite
 
-        /// Whether it allows all of what `need` asks for.
         package func covers(_ need: Kind) -> Bool { self == .readWrite || self == need }
     }
 
@@ -18,17 +17,17 @@ package struct GrantHistory: Sendable {
         package let user: Int
         package let kind: Kind
         package let span: KeySpan
-        /// When the administrator was told that it is given; nil: not yet.
+        /// When the grant was acknowledged to the administrator; nil until then.
         package var grantedAt: UInt64?
-        /// The revision of the store at which it was there: what has a greater one came later.
+        /// The store revision when the grant took effect; any higher revision is after the grant.
         package var grantedRevision: Int64?
-        /// When the administrator began to take it away.
+        /// When the administrator first requested the revocation.
         package var revokeBegan: UInt64?
-        /// When the administrator was told that it is taken away.
+        /// When the revocation was acknowledged to the administrator.
         package var revokedAt: UInt64?
-        /// The revision of the store when it was taken away: what has a greater one came later.
+        /// The store revision when the revocation took effect; any higher revision is after the revocation.
         package var revokedRevision: Int64?
-        /// An attempt to give it was lost on the way, and may still arrive.
+        /// Whether a grant request had an unknown outcome and may still be applied.
         package var isUncertain = false
 
         package init(user: Int, kind: Kind, span: KeySpan) {
@@ -38,43 +37,42 @@ package struct GrantHistory: Sendable {
         }
     }
 
-    /// One call of a user that was served, or refused for want of a permission.
+    /// A user's call that was either served or denied for lack of permission.
     package struct Use: Sendable {
         package let user: Int
         package let invoked: UInt64
         package let ended: UInt64
-        /// The number of the permission whose keys it is about.
+        /// The index in `grants` of the permission that covers the requested keys.
         package let grant: Int
         package let need: Kind
-        /// It also asks for keys that no permission covers.
+        /// Whether the call also needs access that no permission gives.
         package let exceedsGrant: Bool
-        /// The member asked may answer by what it has, however old.
+        /// Whether the member may respond from its local state, however stale.
         package let isLocal: Bool
-        /// The revision of the answer; nil: it was refused.
+        /// The revision of the response; nil if the call was denied.
         package let revision: Int64?
-        /// What was asked, for people.
+        /// A description of the request, for reports.
         package let text: String
-        /// The revision of the state that it was refused by; nil where the refusal does not name any.
+        /// The revision at which the call was denied; nil if the response does not include one.
         package var refusedRevision: Int64?
     }
 
-    /// A login that was granted and should not have been, or that ended and may have to last.
+    /// A login that succeeded with a wrong password, or whose token was later rejected.
     package struct SuspectLogin: Sendable {
         package let user: Int
-        /// When it was asked for.
         package let requestedAt: UInt64
-        /// When the answer came that is in doubt.
+        /// When the suspect response arrived.
         package let ended: UInt64
-        /// It was granted for a wrong password; else a call was refused for its token.
+        /// True if a wrong password was accepted; false if the token was rejected.
         package let hasWrongPassword: Bool
     }
 
     package var grants: [Grant] = []
     package var uses: [Use] = []
     package var suspectLogins: [SuspectLogin] = []
-    /// Times in which calls may not have been checked; the last one may be without an end.
+    /// Periods in which auth may have been disabled; the last one may be open-ended.
     ///
-    /// `revision` is the store's when it ended: a member that has not come so far may know nothing of it.
+    /// `revision` is the store revision at the end of the period. A member behind it may still have auth disabled.
     package var authDisabledPeriods: [(from: UInt64, to: UInt64?, revision: Int64)] = [(0, nil, 0)]
 
     package init() {}

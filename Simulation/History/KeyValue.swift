@@ -1,23 +1,23 @@
 // KeyValue.swift: keys, values and ranges of keys as clients see them.
-// Belongs here: plain values. Never here: what a store makes of them (ModelStore.swift).
+// Belongs here: value types. Never here: store semantics (ModelStore.swift).
 // Source: etcd kv.proto, KeyValue; Rules.md R1.
 
-/// A key with what the store holds for it (etcd kv.proto, KeyValue).
+/// A key with its value and metadata (etcd kv.proto, KeyValue).
 public struct KeyValue: Hashable, Sendable {
     /// The key.
     public var key: [UInt8]
     /// The value.
     public var value: [UInt8]
-    /// The revision at which the key last came into being.
+    /// The revision at which the key was last created.
     public var createRevision: Int64
     /// The revision of the newest change.
     public var modRevision: Int64
-    /// The number of changes since the key came into being; the first is 1.
+    /// The number of writes since the key was created, starting at 1.
     public var version: Int64
-    /// The lease the key hangs on; 0 for none.
+    /// The ID of the attached lease; 0 for none.
     public var lease: Int64
 
-    /// A key with what the store would hold for it.
+    /// Creates a key-value pair.
     public init(
         key: [UInt8], value: [UInt8], createRevision: Int64, modRevision: Int64, version: Int64,
         lease: Int64 = 0
@@ -31,23 +31,23 @@ public struct KeyValue: Hashable, Sendable {
     }
 }
 
-/// A key or a range of keys, written as etcd writes it (R1, R2).
+/// A key or a range of keys, in etcd's encoding (R1, R2).
 public struct KeySpan: Hashable, Sendable {
     /// The first key.
     public var key: [UInt8]
-    /// Empty: that one key; one zero byte: every key from the first on; else the first key beyond.
+    /// The exclusive end; empty means the single key, and one zero byte means no upper bound.
     public var end: [UInt8]
 
-    /// One key; with an `end` all from there on and before it.
+    /// Creates a single key, or the range from `key` up to but excluding `end`.
     public init(_ key: [UInt8], end: [UInt8] = []) {
         self.key = key
         self.end = end
     }
 
-    /// Every key there is.
+    /// All keys.
     public static let everything = KeySpan([0], end: [0])
 
-    /// Whether a key lies inside.
+    /// Whether the span contains the key.
     public func contains(_ other: [UInt8]) -> Bool {
         if end.isEmpty { return other == key }
         if other.lexicographicallyPrecedes(key) { return false }

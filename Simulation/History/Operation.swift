@@ -1,33 +1,33 @@
 // Operation.swift: one call of one client, from its start to its end.
-// Belongs here: the record. Never here: whether it is right (Checkers/).
+// Belongs here: the record. Never here: checking it (Checkers/).
 // Source: Herlihy and Wing, "Linearizability" (1990): calls are intervals, not points.
 
 /// A unary call as its client saw it.
 public struct Operation: Hashable, Sendable {
     /// How a call ended.
     public enum Outcome: Hashable, Sendable {
-        /// An answer, at this time.
+        /// A successful response, with its arrival time.
         case answered(at: UInt64, Response)
-        /// An error which says that nothing was done, at this time.
+        /// An error that guarantees the call had no effect, with its arrival time.
         case refused(at: UInt64, Refusal)
-        /// No word, or an error that leaves open whether it was, or will be, applied (G20).
+        /// No response, or an error after which the call may have been or may still be applied (G20).
         case unknown
     }
 
-    /// Who called; a client may have several calls in flight.
+    /// The client's number; a client may have several calls in flight.
     public var client: Int
-    /// The call's number, by which violations name it; each is used once in a history.
+    /// The call's number in violation reports, unique within a history.
     public var number: Int
-    /// The member that was asked.
+    /// The ID of the member that the call was sent to.
     public var member: UInt64
-    /// When the call left the client: microseconds of one clock for all clients.
+    /// When the client sent the call, in microseconds on a clock shared by all clients.
     public var invoked: UInt64
-    /// What was asked.
+    /// The request.
     public var request: Request
-    /// How it ended, as far as its client knows.
+    /// The outcome as the client saw it.
     public var outcome: Outcome
 
-    /// A call that has not ended, unless an outcome is given.
+    /// Creates a call, by default with an unknown outcome.
     public init(
         client: Int, number: Int, member: UInt64, invoked: UInt64, request: Request,
         outcome: Outcome = .unknown
@@ -40,14 +40,13 @@ public struct Operation: Hashable, Sendable {
         self.outcome = outcome
     }
 
-    /// The answer with its time; nil for a refusal or an unknown outcome.
+    /// The response and its arrival time; nil for a refusal or an unknown outcome.
     public var completion: (at: UInt64, response: Response)? {
         guard case .answered(let time, let response) = outcome else { return nil }
         return (time, response)
     }
 
-    /// Whether the answer must be of the present: not so for serializable reads and for what the
-    /// leader answers from memory (G7, L9).
+    /// False for serializable reads and for lease calls that the leader serves from memory (G7, L9).
     public var isLinearizable: Bool {
         switch request {
         case .range(let read): !read.serializable
@@ -59,7 +58,7 @@ public struct Operation: Hashable, Sendable {
 }
 
 extension Txn {
-    /// Whether it only reads, and every read may be old (T4).
+    /// Whether the transaction contains only serializable reads (T4).
     public var isSerializable: Bool {
         let steps = success + failure
         return !steps.isEmpty

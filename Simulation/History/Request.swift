@@ -1,26 +1,26 @@
-// Request.swift: what a client asked of the cluster.
-// Belongs here: the calls that checkers understand. Never here: answers (Response.swift).
+// Request.swift: client requests as recorded in a history.
+// Belongs here: the calls that checkers understand. Never here: responses (Response.swift).
 // Source: etcd rpc.proto; Rules.md R, P, D, T, C, L.
 
-/// One unary call; `ResponseBody` has an answer of the same name for each.
+/// One unary call; `ResponseBody` has a case of the same name for each.
 public enum Request: Hashable, Sendable {
     /// Write a key.
     case put(Put)
     /// Read keys.
     case range(RangeRead)
-    /// Remove keys.
+    /// Delete keys.
     case deleteRange(DeleteRange)
-    /// Do one of two lists of steps, as conditions say, in one revision.
+    /// Execute one of two lists of steps atomically, depending on comparisons.
     case txn(Txn)
-    /// Forget what lies below this revision.
+    /// Discard the history below this revision.
     case compact(revision: Int64)
-    /// Make a lease; `id` is 0 where the server chooses; `ttl` is in seconds, as asked.
+    /// Grant a lease; `id` 0 lets the server choose, and `ttl` is the requested TTL in seconds.
     case leaseGrant(id: Int64, ttl: Int64)
-    /// End a lease, and remove its keys.
+    /// Revoke a lease and delete its keys.
     case leaseRevoke(id: Int64)
-    /// Give a lease its whole time again.
+    /// Renew a lease to its full TTL.
     case leaseKeepAlive(id: Int64)
-    /// Ask how long a lease has yet.
+    /// Query a lease's remaining TTL.
     case leaseTimeToLive(id: Int64)
 }
 
@@ -30,16 +30,16 @@ public struct Put: Hashable, Sendable {
     public var key: [UInt8]
     /// The value.
     public var value: [UInt8]
-    /// 0 takes the key off its lease.
+    /// The lease to attach; 0 detaches the key from its lease.
     public var lease: Int64
-    /// Whether the answer shows what was there before.
+    /// Whether the response includes the previous key-value pair.
     public var previous: Bool
-    /// Keep the value that is there; refused without one (P4).
+    /// Keep the current value; fails if the key does not exist (P4).
     public var ignoreValue: Bool
-    /// Keep the lease that is there; refused without the key (P4).
+    /// Keep the current lease; fails if the key does not exist (P4).
     public var ignoreLease: Bool
 
-    /// A write of one key.
+    /// Creates a put.
     public init(
         _ key: [UInt8], _ value: [UInt8], lease: Int64 = 0, previous: Bool = false,
         ignoreValue: Bool = false, ignoreLease: Bool = false
@@ -57,18 +57,18 @@ public struct Put: Hashable, Sendable {
 public struct RangeRead: Hashable, Sendable {
     /// The keys to read.
     public var span: KeySpan
-    /// 0 reads the present; else the store as it was at that revision.
+    /// The revision to read at; 0 for the current one.
     public var revision: Int64
-    /// Whether the asked member may answer from what it has, however old.
+    /// Whether the member may respond from its local state, however stale.
     public var serializable: Bool
-    /// 0 for no limit.
+    /// The maximum number of keys to return; 0 for no limit.
     public var limit: Int
-    /// Only the count is wanted (R6).
+    /// Return only the count (R6).
     public var countOnly: Bool
-    /// Values are left out of the answer (R7).
+    /// Omit values from the response (R7).
     public var keysOnly: Bool
 
-    /// A read of the present that asks the leader, unless something else is given.
+    /// Creates a read, by default linearizable and at the current revision.
     public init(
         _ span: KeySpan, revision: Int64 = 0, serializable: Bool = false, limit: Int = 0,
         countOnly: Bool = false, keysOnly: Bool = false
@@ -82,30 +82,30 @@ public struct RangeRead: Hashable, Sendable {
     }
 }
 
-/// A removal of all keys of a span (etcd rpc.proto, DeleteRangeRequest).
+/// A deletion of all keys in a span (etcd rpc.proto, DeleteRangeRequest).
 public struct DeleteRange: Hashable, Sendable {
-    /// The keys to remove.
+    /// The keys to delete.
     public var span: KeySpan
-    /// Whether the answer shows what was removed.
+    /// Whether the response includes the deleted key-value pairs.
     public var previous: Bool
 
-    /// A removal.
+    /// Creates a deletion.
     public init(_ span: KeySpan, previous: Bool = false) {
         self.span = span
         self.previous = previous
     }
 }
 
-/// Conditions, and what follows from them (etcd rpc.proto, TxnRequest).
+/// A transaction (etcd rpc.proto, TxnRequest).
 public struct Txn: Hashable, Sendable {
-    /// What has to hold, all of it, for `success` to be done.
+    /// The comparisons that select the branch.
     public var compares: [Compare]
-    /// Done if all conditions hold.
+    /// Executed if all comparisons hold.
     public var success: [TxnStep]
-    /// Done otherwise.
+    /// Executed if any comparison fails.
     public var failure: [TxnStep]
 
-    /// A transaction; without conditions `success` is done.
+    /// Creates a transaction; without comparisons, `success` is executed.
     public init(compares: [Compare] = [], success: [TxnStep], failure: [TxnStep] = []) {
         self.compares = compares
         self.success = success
@@ -115,52 +115,52 @@ public struct Txn: Hashable, Sendable {
 
 /// One step of a transaction.
 public indirect enum TxnStep: Hashable, Sendable {
-    /// Write a key; each at most once in a transaction.
+    /// Write a key; a transaction may write each key at most once.
     case put(Put)
-    /// Read keys, as the steps before this one have left them.
+    /// Read keys, including the changes of earlier steps.
     case range(RangeRead)
-    /// Remove keys.
+    /// Delete keys.
     case deleteRange(DeleteRange)
-    /// Decide once more.
+    /// Execute a nested transaction.
     case txn(Txn)
 }
 
-/// A condition of a transaction: "stored RELATION given" (T8, T10).
+/// A transaction's comparison of a stored field (left side) with an operand (right side) (T8, T10).
 public struct Compare: Hashable, Sendable {
-    /// How the stored is to relate to the given.
+    /// The comparison operator.
     public enum Relation: Hashable, Sendable, CaseIterable {
-        /// It is the same.
+        /// The stored field equals the operand.
         case equal
-        /// The stored is greater.
+        /// The stored field is greater than the operand.
         case greater
-        /// The stored is less.
+        /// The stored field is less than the operand.
         case less
-        /// It is not the same.
+        /// The stored field differs from the operand.
         case notEqual
     }
 
-    /// What is compared, with what is given.
+    /// The field to compare, with the value to compare it to.
     public enum Operand: Hashable, Sendable {
-        /// Changes since the key came into being; 0: it is not there.
+        /// The key's version; 0 if the key does not exist.
         case version(Int64)
-        /// The revision at which the key came into being; 0: it is not there.
+        /// The key's create revision; 0 if the key does not exist.
         case createRevision(Int64)
-        /// The revision of the newest change; 0: the key is not there.
+        /// The revision of the key's last change; 0 if the key does not exist.
         case modRevision(Int64)
-        /// The lease that the key hangs on.
+        /// The ID of the key's lease.
         case lease(Int64)
         /// The value.
         case value([UInt8])
     }
 
-    /// The key, or keys of which each has to fulfil it.
+    /// The keys to compare; the comparison must hold for each.
     public var span: KeySpan
-    /// How the stored is to relate to the given.
+    /// The comparison operator.
     public var relation: Relation
-    /// What is compared, with what is given.
+    /// The field to compare, with the value to compare it to.
     public var operand: Operand
 
-    /// A condition.
+    /// Creates a comparison.
     public init(_ span: KeySpan, _ relation: Relation, _ operand: Operand) {
         self.span = span
         self.relation = relation

@@ -1,53 +1,53 @@
-// Response.swift: what the cluster answered.
-// Belongs here: answers and refusals. Never here: what was asked (Request.swift).
+// Response.swift: the cluster's responses as recorded in a history.
+// Belongs here: responses and refusals. Never here: requests (Request.swift).
 // Source: etcd rpc.proto; Rules.md G2, G5, R, P, D, T, C, L.
 
-/// An answer with the revision of its header.
+/// A successful response.
 public struct Response: Hashable, Sendable {
     /// The header's revision (G2, G5).
     public var revision: Int64
-    /// What it says beside its header.
+    /// The response without its header.
     public var body: ResponseBody
 
-    /// An answer.
+    /// Creates a response.
     public init(revision: Int64, _ body: ResponseBody) {
         self.revision = revision
         self.body = body
     }
 }
 
-/// What an answer says beside its header.
+/// A response without its header.
 public indirect enum ResponseBody: Hashable, Sendable {
-    /// Of a put; `previous` is nil where none was asked for, or none was there.
+    /// A put's result; `previous` is nil if it was not requested or the key did not exist.
     case put(previous: KeyValue?)
-    /// Of a read.
+    /// A read's result.
     case range(RangeResult)
-    /// Of a removal, with how many keys it removed; `previous` is empty where none was asked for.
+    /// The number of deleted keys; `previous` is empty unless requested.
     case deleteRange(deleted: Int, previous: [KeyValue])
-    /// Of a transaction: whether its conditions held, and one answer for each step that was taken.
+    /// Whether the transaction's comparisons held, and one response for each executed step.
     case txn(succeeded: Bool, answers: [ResponseBody])
-    /// Of a compaction.
+    /// A compaction succeeded.
     case compact
-    /// The lease's number and its true time to live, in seconds.
+    /// The lease's ID and granted TTL, in seconds.
     case leaseGrant(id: Int64, ttl: Int64)
-    /// Of the end of a lease.
+    /// A lease was revoked.
     case leaseRevoke
-    /// Of a keep-alive: the seconds that the lease has from its sending on; 0 where the lease is gone (L3).
+    /// The lease's TTL in seconds, counted from when the keepalive was sent; 0 if the lease is gone (L3).
     case leaseKeepAlive(ttl: Int64)
-    /// Of a question for a lease: the seconds that are left, -1 where the lease is gone (L4), and those granted.
+    /// The remaining and granted TTLs in seconds; `ttl` is -1 if the lease is gone (L4).
     case leaseTimeToLive(ttl: Int64, granted: Int64)
 }
 
-/// What a read found.
+/// The result of a read.
 public struct RangeResult: Hashable, Sendable {
-    /// In key order; empty for a count.
+    /// The keys found, in key order; empty for a count-only read.
     public var keyValues: [KeyValue]
-    /// How many keys the span holds, whatever the limit (R5).
+    /// The number of keys in the span, regardless of the limit (R5).
     public var count: Int
-    /// Whether the limit left some out (R4).
+    /// Whether the limit truncated the result (R4).
     public var more: Bool
 
-    /// What a read found.
+    /// Creates a result.
     public init(_ keyValues: [KeyValue], count: Int, more: Bool = false) {
         self.keyValues = keyValues
         self.count = count
@@ -55,9 +55,7 @@ public struct RangeResult: Hashable, Sendable {
     }
 }
 
-/// Why a call certainly did nothing.
-///
-/// An error after which the call may have been applied is no refusal but an unknown outcome.
+/// An error that guarantees the call had no effect; any other error is recorded as an unknown outcome.
 public enum Refusal: Hashable, Sendable {
     /// "required revision has been compacted" (R8, C1).
     case compacted
@@ -67,8 +65,8 @@ public enum Refusal: Hashable, Sendable {
     case leaseNotFound
     /// "lease already exists" (L1).
     case leaseExists
-    /// "key not found": a put that keeps what is not there (P4).
+    /// "key not found": a put with `ignoreValue` or `ignoreLease` on a missing key (P4).
     case keyNotFound
-    /// Anything else: overload, a full store, no leader, a form that is not allowed.
+    /// Any other error, such as overload, a full store, no leader or an invalid request.
     case other(String)
 }

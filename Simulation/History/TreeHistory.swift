@@ -1,26 +1,25 @@
-// TreeHistory.swift: what clients of API v2 asked, were told and waited for, and what happened to its tree.
-// Belongs here: the record, and reading events. Never here: whether it is right (Checkers/TreeChecker.swift).
+// TreeHistory.swift: the requests, responses and waits of API v2 clients, and the changes to the v2 tree.
+// Belongs here: the record, and parsing events. Never here: checking it (Checkers/TreeChecker.swift).
 
 @testable import Etcd
 
-/// All that concerns API v2 in one run; times are microseconds of virtual time.
+/// The API v2 history of one run; times are microseconds of virtual time.
 package struct TreeHistory: Sendable {
-    /// What a client asks for.
     package enum Request: Hashable, Sendable {
-        /// Stores a value, with seconds to live or for ever.
+        /// Stores a value; `timeToLive` is in seconds, or nil for no expiry.
         case set(value: String, timeToLive: UInt64?)
-        /// The same where nothing may be, or something has to be.
+        /// `create` requires that the key does not exist, `update` that it does.
         case create(value: String), update(value: String)
-        /// Stores a value in the place of another one.
+        /// Compare-and-swap.
         case swap(value: String, expected: String)
-        /// Stores a value below the path, under a name that sorts behind all before.
+        /// Stores a value under the path, with a generated name that sorts after all earlier ones.
         case append(value: String)
         case delete
-        /// Deletes a directory with all that lies in it.
+        /// Deletes a directory recursively.
         case clear
         case read(isLocal: Bool)
 
-        /// What it stores, which no other request does.
+        /// The value written, which is unique to this request.
         var value: String? {
             switch self {
             case .set(let value, _), .create(let value), .update(let value), .swap(let value, _),
@@ -31,18 +30,17 @@ package struct TreeHistory: Sendable {
         }
     }
 
-    /// What became of a request, as far as its client knows.
+    /// The outcome as the client saw it.
     package enum Outcome: Hashable, Sendable {
-        /// The index is the tree's; `body` is the event, or what was read.
+        /// `index` is the tree's index; `body` is the event or the read result.
         case answered(index: Int64, body: [UInt8])
-        /// By an error of API v2, at an index.
+        /// An API v2 error, with the tree's index.
         case refused(index: Int64, code: UInt64)
         case unknown
-        /// No member ever heard of it.
+        /// The request reached no member.
         case undelivered
     }
 
-    /// One request of a client.
     package struct Call: Sendable {
         package var client: Int
         package var path: String
@@ -52,36 +50,35 @@ package struct TreeHistory: Sendable {
         package var outcome = Outcome.unknown
     }
 
-    /// One wait for a change.
+    /// An API v2 watch, which returns one event.
     package struct Wait: Sendable {
         package var client: Int
         package var path: String
         package var isRecursive: Bool
-        /// The first index that it wants to hear of.
+        /// The lowest event index that the client accepts.
         package var from: Int64
-        /// The event that came.
         package var body: [UInt8]
     }
 
-    /// One change as members keep it.
+    /// One change, as stored by the members.
     package struct Event: Sendable {
         package var index: Int64
         package var body: [UInt8]
-        /// When any member showed it first.
+        /// When the event first became visible on any member.
         package var seen: UInt64
     }
 
     package var calls: [Call] = []
     package var waits: [Wait] = []
-    /// Every change, by index.
+    /// Every change, in index order.
     package var events: [Event] = []
-    /// Whether some changes were forgotten before they could be noted.
+    /// Whether the members discarded some events before they could be recorded.
     package var isIncomplete = false
 
     package init() {}
 }
 
-/// A node as JSON shows it.
+/// A tree node parsed from JSON.
 struct TreeNodeText: Equatable {
     var key = ""
     var value: String?
@@ -113,7 +110,7 @@ struct TreeNodeText: Equatable {
     }
 }
 
-/// An event, or the answer to a question, as JSON shows it.
+/// An event or a read response parsed from JSON.
 struct TreeEventText {
     var action = ""
     var node: TreeNodeText?

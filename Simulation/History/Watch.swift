@@ -1,28 +1,27 @@
-// Watch.swift: a watch of one client with all it received, over every stream it was resumed on.
-// Belongs here: the record. Never here: whether it is right (Checkers/WatchChecker.swift).
+// Watch.swift: a client's watch and its responses, across all streams on which it was resumed.
+// Belongs here: the record. Never here: checking it (Checkers/WatchChecker.swift).
 // Source: etcd rpc.proto, WatchCreateRequest and WatchResponse; Rules.md W1 to W21.
 
-/// A client's wish to see the changes of a span, kept up over broken streams.
+/// A watch on a key range, which the client resumes when its stream breaks.
 public struct Watch: Hashable, Sendable {
-    /// Who watches.
+    /// The client's number.
     public var client: Int
-    /// The watch's number, by which violations name it; each is used once in a history.
+    /// The watch's number in violation reports, unique within a history.
     public var number: Int
     /// The keys that are watched.
     public var span: KeySpan
-    /// No puts are wanted (W9).
+    /// Whether put events are filtered out (W9).
     public var noPut: Bool
-    /// No deletes are wanted (W9).
+    /// Whether delete events are filtered out (W9).
     public var noDelete: Bool
-    /// Events show what was there before (W8).
+    /// Whether events include the previous key-value pair (W8).
     public var previous: Bool
-    /// One for each stream on which it was created, in order of time.
+    /// One attempt per create request, in chronological order.
     public var attempts: [WatchAttempt]
-    /// At the end of the run, with the cluster healed and quiet, everything up to here must have
-    /// arrived on the last attempt; nil where nothing is promised.
+    /// The revision that the last attempt must reach once the cluster is healed and idle; nil for no requirement.
     public var mustReach: Int64?
 
-    /// A watch that nothing has come for, unless attempts are given.
+    /// Creates a watch, by default without attempts.
     public init(
         client: Int, number: Int, span: KeySpan, noPut: Bool = false, noDelete: Bool = false,
         previous: Bool = false, attempts: [WatchAttempt] = [], mustReach: Int64? = nil
@@ -40,18 +39,18 @@ public struct Watch: Hashable, Sendable {
 
 /// A watch on one stream.
 public struct WatchAttempt: Hashable, Sendable {
-    /// The member that serves it.
+    /// The ID of the member that serves the watch.
     public var member: UInt64
     /// When the create request left the client, in microseconds.
     public var started: UInt64
-    /// The first revision that is wanted; 0 for "from now" (W4).
+    /// The first requested revision; 0 starts after the current revision (W4).
     public var startRevision: Int64
-    /// What came, in the order it came; a broken stream just ends.
+    /// The responses in arrival order; a broken stream adds no entry.
     public var receipts: [WatchReceipt]
-    /// The client has asked for its end; else only a compaction ends a watch whose stream goes on.
+    /// Whether the client canceled the watch; otherwise only a compaction may cancel it on an open stream.
     public var isCancelRequested = false
 
-    /// An attempt; nothing has come unless receipts are given.
+    /// Creates an attempt, by default without responses.
     public init(
         member: UInt64, started: UInt64, startRevision: Int64, receipts: [WatchReceipt] = []
     ) {
@@ -64,27 +63,27 @@ public struct WatchAttempt: Hashable, Sendable {
 
 /// One WatchResponse.
 public struct WatchReceipt: Hashable, Sendable {
-    /// What a response is about.
+    /// The kind and payload of a response.
     public enum Content: Hashable, Sendable {
-        /// The watch exists.
+        /// The watch was created.
         case created
-        /// `fragment` is true where more of the same response follows (W12).
+        /// Events; `fragment` is true if the response continues in the next message (W12).
         case events([WatchEvent], fragment: Bool)
-        /// All events up to the header's revision have been sent, for this watch or, asked for by
-        /// hand, for each watch of the stream (W14 to W16).
+        /// All events up to the header's revision have been sent, for this watch or, after a progress request, for
+        /// every watch on the stream (W14 to W16).
         case progress
-        /// The end; `compactRevision` is 0 unless compaction overtook the watch (W6).
+        /// The watch was canceled; `compactRevision` is 0 unless its next revision was compacted (W6).
         case canceled(compactRevision: Int64)
     }
 
-    /// When it arrived, in microseconds.
+    /// The arrival time, in microseconds.
     public var at: UInt64
-    /// The header's revision; 0 in a cancel for compaction.
+    /// The header's revision; 0 if a compaction canceled the watch.
     public var revision: Int64
-    /// What it is about.
+    /// The kind and payload.
     public var content: Content
 
-    /// A response.
+    /// Creates a record of a response.
     public init(at: UInt64, revision: Int64, _ content: Content) {
         self.at = at
         self.revision = revision
@@ -94,20 +93,20 @@ public struct WatchReceipt: Hashable, Sendable {
 
 /// A change that a watch reported.
 public struct WatchEvent: Hashable, Sendable {
-    /// What became of the key.
+    /// A put or a delete.
     public enum Change: Hashable, Sendable {
-        /// It was written.
+        /// The key was written.
         case put(KeyValue)
-        /// A delete says only which key, and when (W8).
+        /// The key was deleted; the event has only the key and the revision (W8).
         case delete(key: [UInt8], modRevision: Int64)
     }
 
-    /// What happened.
+    /// The put or delete.
     public var change: Change
-    /// What was there before, where it was asked for and is still known.
+    /// The previous key-value pair, if requested and not yet compacted.
     public var previous: KeyValue?
 
-    /// A change, with what was there before if that is told.
+    /// Creates an event.
     public init(_ change: Change, previous: KeyValue? = nil) {
         self.change = change
         self.previous = previous

@@ -1,6 +1,6 @@
-// ServerTrial+Clients.swift: who writes, reads, watches and keeps a lease alive in a trial of whole members.
-// Belongs here: clients that ask again and again. Never here: what is made of the answers (ClientLog.swift).
-// As in world `core` they sit beside members that the fault leaves alone.
+// ServerTrial+Clients.swift: the writers, readers, watch and lease keepalive of a `ServerTrial`.
+// Belongs here: clients and their retries. Never here: evaluating responses (ClientLog.swift).
+// As in the lab's Raft-only world `core`, clients connect to members that the fault does not affect.
 
 import Lab
 
@@ -8,12 +8,12 @@ import Lab
 @testable import Etcd
 @testable import Member
 
-/// One client: one request at a time.
+/// A client with one request in flight at a time.
 struct LabClient {
     var kind: Column
     var machine: Int
     var began = Moment.zero
-    /// Counts its requests: answers to those that it has given up come too late.
+    /// The number of the current request; responses to abandoned requests are ignored.
     var number = 0
     var isWaiting = false
 }
@@ -23,7 +23,7 @@ extension ServerTrial {
     private static let timeout: UInt64 = .seconds(5)
     private static let leaseSeconds: Int64 = 3600
 
-    /// Lets them begin: writers first, as many readers, one that keeps a lease, and a watch.
+    /// Starts the writers, an equal number of readers, one keepalive client and one watch.
     func beginClients() {
         guard clientCount > 0 else { return }
         for kind in [Column.write, .read] {
@@ -53,7 +53,7 @@ extension ServerTrial {
         }
     }
 
-    /// Clients whose member is gone or hit go on elsewhere at once.
+    /// Immediately moves clients off members that are down or affected by the fault.
     func moveClients() {
         let machines = reachable.map(\.machine)
         for client in clients.indices
@@ -100,7 +100,7 @@ extension ServerTrial {
         }
     }
 
-    /// Begins a new write again and again until one is answered: those of the clients may be lost for long.
+    /// Keeps starting new writes until one succeeds, because the clients' writes may hang until they time out.
     func probe() {
         guard clientCount > 0, !hasProbeSucceeded else { return }
         let machines = reachable.map(\.machine)
@@ -121,7 +121,7 @@ extension ServerTrial {
 
     // MARK: the watch
 
-    /// Watches all that the writers write, on a member that the fault leaves alone.
+    /// Watches the writers' keys on a member that the fault does not affect.
     private func watch() {
         let machine = reachable[0].machine
         watched = machine

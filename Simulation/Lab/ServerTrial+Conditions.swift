@@ -1,5 +1,5 @@
-// ServerTrial+Conditions.swift: stalls, disturbed links and round-trip probes in a trial of whole members.
-// Belongs here: bringing the lab's conditions about. Never here: their distributions (Lab/Conditions).
+// ServerTrial+Conditions.swift: stalls, degraded links and round-trip probes in a `ServerTrial`.
+// Belongs here: applying the lab's conditions. Never here: their distributions (Lab/Conditions).
 
 import Lab
 import Raft
@@ -7,7 +7,6 @@ import Raft
 @testable import Member
 
 extension ServerTrial {
-    /// Lets the conditions of the series act from now on.
     func beginConditions() {
         if settings.conditions.affectsNetwork {
             world.network.model = NetworkModel(settings.conditions, seed: stallRandom.next())
@@ -18,7 +17,7 @@ extension ServerTrial {
         }
         world.nodes.forEach(scheduleStall)
         guard settings.detector != nil else { return }
-        // Members that started together tick together, and a jitter of a few ticks would split their votes.
+        // Offset the clocks: members that tick in sync would split votes when the jitter is only a few ticks.
         for node in world.nodes {
             let tick = (node.process?.settings.tickMilliseconds ?? 1) * 1000
             node.clock.jump(microseconds: stallRandom.next(below: tick), at: world.now)
@@ -37,7 +36,7 @@ extension ServerTrial {
         }
     }
 
-    /// As in world `core`: the leader learns the time with the response, and the follower after that.
+    /// Reports a round trip as world `core` does: to the leader with the response, and to the follower after that.
     private func probe(from leader: Int, to follower: Int) {
         let network: Network = world.network
         let base =

@@ -1,5 +1,5 @@
-// ServerTrial+Faults.swift: what goes wrong in a trial of whole members.
-// Belongs here: bringing the lab's faults about in the simulator. Never here: the simulator's own (Faults/).
+// ServerTrial+Faults.swift: fault injection in a `ServerTrial`.
+// Belongs here: injecting the lab's faults into the simulator. Never here: the simulator's own faults (Faults/).
 
 import Lab
 import Raft
@@ -8,7 +8,6 @@ import Raft
 @testable import Member
 
 extension ServerTrial {
-    /// Whom the fault hits.
     private func victims(_ fault: Fault) -> [SimulatedNode] {
         switch settings.fault.kind {
         case .none, .links, .hub, .restarts, .replace: return []
@@ -21,7 +20,7 @@ extension ServerTrial {
         }
     }
 
-    /// Members that clients go to: those that run, and that the fault leaves alone.
+    /// The running members that the fault does not affect, or all members if there are none.
     var reachable: [SimulatedNode] {
         let victims = fault.map(victims) ?? []
         let left = world.nodes.filter { node in
@@ -30,7 +29,7 @@ extension ServerTrial {
         return left.isEmpty ? world.nodes : left
     }
 
-    /// Brings a fault about, and lets it end if it does.
+    /// Injects a fault, and schedules its end if it has a duration.
     func begin(_ wanted: Lab.Fault, _ fault: Fault) {
         let victims = victims(fault)
         if let lasts = wanted.duration, wanted.kind != .restarts {
@@ -88,7 +87,7 @@ extension ServerTrial {
         }
     }
 
-    /// Members are stopped as an upgrade does it, and started again, one after the other.
+    /// Restarts the members gracefully one after another, as in a rolling upgrade.
     private func restart(_ nodes: ArraySlice<SimulatedNode>) {
         guard let node = nodes.first, let process = node.process else { return }
         let downtime = UInt64((settings.fault.duration ?? .seconds(1)).microseconds)

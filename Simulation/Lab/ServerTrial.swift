@@ -1,13 +1,12 @@
-// ServerTrial.swift: a trial of the failover lab with whole members: world `server`.
-// Belongs here: its course from founding to row. Elsewhere: ServerTrial+Clients.swift, ServerTrial+Faults.swift.
-// Never here: what is judged (Checkers/): a trial measures, and breaks no rule.
+// ServerTrial.swift: a failover lab trial with complete members (the lab's world `server`).
+// Belongs here: the steps from bootstrap to result. Elsewhere: ServerTrial+Clients.swift, ServerTrial+Faults.swift.
+// Never here: correctness checks (Checkers/); a trial only measures.
 
 package import Lab
 
 @testable import Member
 @testable import Raft
 
-/// One trial.
 package final class ServerTrial {
     let world: World
     let settings: Lab.Settings
@@ -16,15 +15,15 @@ package final class ServerTrial {
     var clients: [LabClient] = []
     var lease: Int64 = 0
     var stallRandom: SeededGenerator
-    /// Heartbeats since the conditions began.
+    /// The number of heartbeats since `beginConditions`.
     var heartbeats = 0
-    /// The member that a client watches on.
+    /// The machine that serves the watch.
     var watched: Int?
     var hasWatchEvent = false
-    /// Writes begun since the fault to see when one is answered.
+    /// The number of writes that `probe` has started since the fault.
     var probes = 0
     var hasProbeSucceeded = false
-    /// The fault and what was so when it came; nil before.
+    /// The time of the fault and the cluster's state then; nil before the fault.
     private(set) var fault: Fault?
     private var noticed: Moment?
     private var led: Moment?
@@ -32,7 +31,7 @@ package final class ServerTrial {
     private var settled: Moment?
     private var candidacies = 0
     private var elections = 0
-    /// What each member was when it was looked at last.
+    /// Each member's role and term at the last sample.
     private var seen: [(role: Role, term: Term)]
     private var sampledAt = Moment.zero
 
@@ -40,11 +39,10 @@ package final class ServerTrial {
         var time: Moment
         var term: Term
         var leader: SimulatedNode
-        /// The other members, in an order by chance.
+        /// The other members, in random order.
         var others: [SimulatedNode]
     }
 
-    /// Runs a trial to its end.
     package static func run(
         _ settings: Lab.Settings, seed: UInt64, timeline: Timeline?
     ) throws(LabError) -> (trial: Trial, timeline: Timeline?) {
@@ -70,7 +68,7 @@ package final class ServerTrial {
         stallRandom = SeededGenerator(seed: ~seed)
         setup.network.delayMicroseconds = 0
         setup.disk.syncMicroseconds = UInt64(settings.fsync.mean.microseconds)
-        // Little is written, and nothing of it needs to be in the file.
+        // A trial writes little and needs no checkpoints.
         setup.checkpointPollMicroseconds = .seconds(10)
         world = World(setup: setup, keepsLines: false)
         world.checkScope = .ownChecks
@@ -117,7 +115,7 @@ package final class ServerTrial {
         return (trial, timeline)
     }
 
-    /// Counts the elections and heartbeats of the time without a fault.
+    /// Counts elections and heartbeats during the fault-free warm-up.
     private func warmUp(_ trial: inout Trial) {
         guard settings.warmup > .zero else { return }
         func term() -> UInt64 { world.nodes.compactMap { $0.process?.status.term }.max() ?? 0 }
@@ -137,7 +135,7 @@ package final class ServerTrial {
 
     private func wait(_ microseconds: UInt64) {
         world.run(until: world.now.after(microseconds: microseconds)) { [self] in
-            // Roles are looked at closely until there is nothing new to expect.
+            // Sample after every event until a new leader commits, then once per millisecond.
             if committed == nil || world.now.since(sampledAt) > .milliseconds(1) { sampleRoles() }
             return false
         }
@@ -147,7 +145,7 @@ package final class ServerTrial {
         sampledAt = world.now
         for node in world.nodes {
             guard let raft = node.process?.replica.node else { continue }
-            // A new machine.
+            // A machine was added since the last sample.
             if node.machine == seen.count { seen.append((.follower, raft.term)) }
             let before = seen[node.machine]
             let role = raft.role

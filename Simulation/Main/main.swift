@@ -1,5 +1,5 @@
-// main.swift: `martlet-sim`: the simulator with its own clients and checks, and the failover lab with whole members.
-// Belongs here: which of the two is called. Never here: what they do (SimulationProgram.swift, LabCommand.swift).
+// main.swift: `martlet-sim`, which runs the simulator or the failover lab with complete members.
+// Belongs here: choosing between the two. Never here: their logic (SimulationProgram.swift, LabCommand.swift).
 
 import Glibc
 import Lab

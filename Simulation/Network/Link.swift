@@ -1,20 +1,18 @@
-// Link.swift: one connection that a member dials and another accepts, as TCP would carry it.
+// Link.swift: a simulated TCP connection that one member dials and another accepts.
 // Belongs here: the connection's state. Never here: delays and faults (Network.swift).
-// Invariant: what one end sends arrives in order, or the connection breaks and both ends learn of it in time;
-// single messages of the core lose their place where a scenario says so (`network reorder`).
+// Invariant: packets arrive in order, or the connection breaks and both ends eventually notice. Only Raft messages can
+// be reordered, and only if the scenario sets `network reorder`.
 
 import Calls
 
-/// What travels on a connection.
 enum Packet {
-    /// A message of the consensus core, with its number in the trace.
+    /// A Raft message, with its number in the trace.
     case raft([UInt8], number: UInt32)
-    /// Requests for the leader.
+    /// Requests forwarded to the leader.
     case requests([UInt8])
-    /// What became of such requests.
+    /// Responses to forwarded requests.
     case responses([UInt8])
 
-    /// As it travels.
     var bytes: [UInt8] {
         switch self {
         case .raft(let bytes, _), .requests(let bytes), .responses(let bytes): bytes
@@ -22,40 +20,39 @@ enum Packet {
     }
 }
 
-/// The purpose of a connection.
+/// What a connection carries: Raft messages (`log`) or forwarded requests.
 enum LinkChannel: UInt8, CaseIterable {
     case log, forward
 }
 
-/// One connection.
 final class Link {
     let dialer: Int
     let acceptor: Int
     let channel: LinkChannel
     var isUp = false
-    /// The process that accepted it, and its member: the machine may run others by the time it breaks.
+    /// The accepting process and its member ID; the machine may run another by the time the link breaks.
     var accepted = (process: 0, member: UInt64(0))
-    /// Whether that process refuses requests of other terms, which the first release does not.
+    /// Whether the acceptor rejects requests forwarded in another term; the first release does not.
     var checksTerm = false
-    /// How the dialer introduced itself.
+    /// The dialer's handshake message.
     var hello: PeerHello?
-    /// Where the dialer looks for the acceptor.
+    /// The acceptor's peer URLs, as known to the dialer.
     var urls: [String] = []
-    /// Counts the connections that this link had: what belongs to an older one is void.
+    /// Incremented on each connect and disconnect, to invalidate packets and timers of older connections.
     var epoch: UInt32 = 0
-    /// The member still wants the connection.
+    /// Whether the dialer should keep the link connected.
     var isWanted = false
     var isDialing = false
-    /// Attempts to connect so far, and when the last one begins, or began.
+    /// The number of dial attempts, and the start time of the latest, which may be in the future.
     var attempts = (count: 0, last: Moment.zero)
-    /// Attempts that failed since the last connection.
+    /// Failed attempts since the last connection, capped at 6; determines the backoff.
     var failures: UInt64 = 0
-    /// The arrival of the newest packet, by direction: to the acceptor, and back.
+    /// The arrival time of the newest packet in each direction; outbound is from dialer to acceptor.
     var arrivals = (outbound: Moment.zero, inbound: Moment.zero)
-    /// Packets that a blocked way holds back, by direction.
+    /// Packets held back by a partition, per direction.
     var heldOutbound: [Packet] = []
     var heldInbound: [Packet] = []
-    /// Packets under way, both directions.
+    /// Packets in flight in both directions.
     var inFlight = 0
 
     init(dialer: Int, acceptor: Int, channel: LinkChannel) {

@@ -1,13 +1,11 @@
-// MessageFilter.swift: kinds of messages that a fault can hold back while others pass.
-// Belongs here: which message is of which kind. Never here: when (Faults/), the ways (Network.swift).
+// MessageFilter.swift: the kinds of Raft messages that a fault can drop selectively.
+// Belongs here: classifying messages. Never here: fault timing (Faults/), delivery (Network.swift).
 
 import Raft
 
-/// A kind of messages of the consensus core.
 enum MessageFilter: CaseIterable {
     case appends, appendResponses, heartbeats, heartbeatResponses, votes, readResponses
 
-    /// Whether a message is of this kind.
     func matches(_ body: Message.Body) -> Bool {
         switch body {
         case .append, .committed, .snapshotOffer: self == .appends

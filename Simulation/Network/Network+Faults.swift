@@ -1,8 +1,8 @@
-// Network+Faults.swift: ways between machines are cut, slowed and healed.
-// Belongs here: the effect on connections. Never here: when, and which ways (Faults/).
+// Network+Faults.swift: blocks and heals the links between machines.
+// Belongs here: the effect on connections. Never here: choosing times and links (Faults/).
 
 extension Network {
-    /// Lets nothing through one way until `unblock`; connections on it may break at once.
+    /// Blocks one direction until `unblock`; connections break immediately if `resets`, or else time out.
     func block(from: Int, to: Int, resets: Bool) {
         blocks[Self.pathIndex(from, to)] += 1
         guard blocks[Self.pathIndex(from, to)] == 1 else { return }
@@ -25,7 +25,7 @@ extension Network {
         for link in links where link.isUp && touches(link, from, to) { release(link) }
     }
 
-    /// Heals all ways.
+    /// Removes all blocks and added delays.
     func healAll() {
         for from in world.nodes.indices {
             for to in world.nodes.indices {
@@ -35,7 +35,7 @@ extension Network {
         }
     }
 
-    /// Takes a machine to another address than the table of members has, or back: its connections break.
+    /// Moves a machine away from its address in the member table, or back, and breaks its connections.
     func relocate(_ node: SimulatedNode, isRelocated: Bool) {
         node.isRelocated = isRelocated
         for link in links where link.dialer == node.machine || link.acceptor == node.machine {
@@ -47,7 +47,7 @@ extension Network {
         link.dialer == from && link.acceptor == to || link.dialer == to && link.acceptor == from
     }
 
-    /// A connection on which nothing comes any more is given up by both ends.
+    /// Breaks the connection if it is still blocked after the idle timeout.
     private func scheduleIdleTimeout(_ link: Link) {
         let epoch = link.epoch
         let delay = settings.idleTimeoutMicroseconds + random.within(0...UInt64.seconds(1))

@@ -1,5 +1,5 @@
-// Network+Links.swift: connections are dialled, admitted, and break.
-// Belongs here: the life of a link. Never here: what travels on it (Network.swift).
+// Network+Links.swift: dialing, accepting and breaking connections.
+// Belongs here: the lifecycle of a link. Never here: packet delivery (Network.swift).
 // Source: Transport/Peer/PeerLink.swift and PeerLimits.swift; Server/Peers/PeerNetwork.swift.
 
 import Calls
@@ -8,7 +8,7 @@ import Storage
 @testable import Member
 
 extension Network {
-    /// Connects a member to those that there are now, and lets go of those that are gone.
+    /// Dials the members in `rows` and disconnects from all others.
     func update(_ process: MemberProcess, _ rows: [MemberRow]) {
         let localMachine = process.node.machine
         var wanted: [Int] = []
@@ -28,11 +28,11 @@ extension Network {
                 : link.acceptor == localMachine && link.isUp && !wanted.contains(link.dialer)
         }
         guard !gone.isEmpty else { return }
-        // What tells a member of its removal may still be on its way.
+        // Delay the disconnect: the message that informs a member of its removal may still be in flight.
         process.after(microseconds: .seconds(2)) { $0.world.network.disconnect(gone, by: $0) }
     }
 
-    /// Ends connections with members that are gone; one that dials again is told that it was removed.
+    /// Disconnects removed members; if one dials again, the handshake reports its removal.
     private func disconnect(_ gone: [Link], by process: MemberProcess) {
         let localMachine = process.node.machine
         for link in gone where link.dialer != localMachine || link.isWanted {
@@ -44,8 +44,9 @@ extension Network {
         }
     }
 
-    /// Reconnects members that one without a leader can't reach, for they are at another address than its
-    /// table has: they may be needed now, and what they said of their logs is old.
+    /// On losing the leader, resets connections from peers that cannot be dialed because their address has changed.
+    ///
+    /// Those peers may be needed now, and a new handshake refreshes their reported log positions.
     func lostLeader(_ process: MemberProcess) {
         let localMachine = process.node.machine
         let accepted = links.filter {
@@ -58,12 +59,12 @@ extension Network {
         }
     }
 
-    /// Whether a machine looks for another one where that is.
+    /// Whether the dialer knows the current address of `node`.
     func canResolve(_ node: SimulatedNode, from dialer: Int) -> Bool {
         !node.isRelocated || link(dialer, node.machine, .log).urls.contains(node.peerURL)
     }
 
-    /// Tries to connect, and goes on trying.
+    /// Dials after `delay`, and retries with exponential backoff.
     func dial(_ link: Link, after delay: UInt64) {
         guard link.isWanted, !link.isUp, !link.isDialing,
             let dialer = world.nodes[link.dialer].process
@@ -91,7 +92,7 @@ extension Network {
         dial(link, after: min(.seconds(1), .milliseconds(20) << link.failures))
     }
 
-    /// Has a member that accepted a connection make its own now, where it waits after attempts that failed.
+    /// Makes the acceptor skip its backoff and dial the dialer immediately.
     private func dialBack(_ accepted: Link) {
         for channel in LinkChannel.allCases {
             let link = link(accepted.acceptor, accepted.dialer, channel)
@@ -147,7 +148,7 @@ extension Network {
         }
     }
 
-    /// A connection breaks; what was under way is lost, and each end that still lives is told.
+    /// Breaks a connection, dropping packets in flight and notifying each end that is still running.
     func breakLink(_ link: Link) {
         guard link.isUp else { return }
         drop(link)
@@ -162,9 +163,9 @@ extension Network {
         dial(link, after: 0)
     }
 
-    /// A member breaks its connections with another one, which learns of it behind all that was sent.
+    /// Closes the connections to `member` after the packets already sent have arrived.
     ///
-    /// If nothing gets there, both ends give them up in time.
+    /// If the link is blocked, the idle timeout closes them instead.
     func reset(_ member: UInt64, by process: MemberProcess) {
         let localMachine = process.node.machine
         guard let other = world.machine(of: member), isOpen(from: localMachine, to: other) else { return }
@@ -186,7 +187,7 @@ extension Network {
         link.heldInbound = []
     }
 
-    /// The process of a machine is gone: its connections are, and the others hear of it now or much later.
+    /// Breaks an exited process's connections; peers notice at once if `closesConnections`, or else by idle timeout.
     func processEnded(_ machine: Int, closesConnections: Bool) {
         for link in links where link.dialer == machine || link.acceptor == machine {
             if link.dialer == machine {
@@ -198,7 +199,7 @@ extension Network {
             let delay = closesConnections ? latency(from: machine, to: other) : settings.idleTimeoutMicroseconds
             let epoch = link.epoch
             if link.dialer == machine || closesConnections {
-                // The end that is gone asks for nothing; a new process dials anew.
+                // Do not redial for the exited process; its successor dials on startup.
                 drop(link)
                 notifyDisconnect(link, other, after: delay)
             } else {

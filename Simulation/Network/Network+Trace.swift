@@ -1,12 +1,12 @@
-// Network+Trace.swift: what becomes of the messages of the consensus core, for whoever reads the trace.
-// Belongs here: the lines. Never here: what decides it (Network.swift), drawing (Report/).
-// None of them is part of the hash, which has the bytes of every message and the time of every event: while nobody
-// reads the trace they cost one look at a flag.
+// Network+Trace.swift: trace lines for the delivery and loss of Raft messages.
+// Belongs here: the lines. Never here: delivery (Network.swift), rendering (Report/).
+// These lines are not part of the trace hash, which already covers every message's bytes and every event's time. With
+// tracing off, they cost one flag check.
 
 import Raft
 
 extension Network {
-    /// A message that does not even get onto its connection.
+    /// Traces a message that was dropped before it was sent.
     @inline(__always)
     func traceUnsent(
         _ message: Message, _ kind: TraceKind, _ from: Int, _ to: Int, _ reason: String
@@ -18,7 +18,7 @@ extension Network {
                 text: "to n\(to) \(message.body.traceName): \(reason)", message: 0))
     }
 
-    /// What becomes of a message that was sent; other packets have no lines.
+    /// Traces the outcome of a sent Raft message; other packets are not traced.
     @inline(__always)
     func traceOutcome(of packet: Packet, _ kind: TraceKind, _ from: Int, _ to: Int) {
         guard world.trace.isRead, case .raft(let bytes, let number) = packet else { return }

@@ -1,6 +1,6 @@
-// Network.swift: what members send each other: encoded, delayed, lost, repeated, cut off.
-// Belongs here: links, delivery. Elsewhere: +Links (dialling, breaking), +Faults (ways), +Trace (lines). Never here:
-// when faults happen (Faults/). Everything passes the production codec, as on real connections.
+// Network.swift: the simulated network between members, with delay, loss, duplication and partitions.
+// Belongs here: packet delivery. Elsewhere: connections, partitions and tracing (Network+*.swift). Never here: fault
+// timing (Faults/). All traffic goes through the production codec.
 
 import Lab
 import Raft
@@ -9,38 +9,36 @@ import Storage
 @testable import Etcd
 @testable import Member
 
-/// How the network of a world behaves.
 struct NetworkSettings: Equatable {
-    /// The usual time of a packet one way, in microseconds.
+    /// The mean one-way latency.
     var delayMicroseconds: UInt64 = 300
-    /// Raft messages lost and doubled, of a million.
+    /// The rates of lost and duplicated Raft messages, per million.
     var losses: UInt64 = 0
     var duplicates: UInt64 = 0
-    /// Connections reset for each packet, of a million.
+    /// Connection resets per million packets.
     var resets: UInt64 = 0
-    /// Raft messages that don't keep their place, of a million: the core promises to bear it.
+    /// Reordered Raft messages per million; Raft must tolerate reordering.
     var reorders: UInt64 = 0
-    /// Packets that a link takes before it refuses more.
+    /// The maximum number of packets in flight on a link.
     var capacity = 200
-    /// A silent connection is given up after this.
+    /// How long an unresponsive connection stays open.
     var idleTimeoutMicroseconds: UInt64 = .seconds(5)
 }
 
-/// The network between members.
 final class Network {
     unowned(unsafe) let world: World
     var settings: NetworkSettings
     var random: RandomStream
     private(set) var links: [Link] = []
-    /// By dialer, acceptor and channel.
+    /// Links indexed by dialer, acceptor and channel.
     private var index = [Link?](repeating: nil, count: 64 * 64 * 2)
-    /// How many faults block a way, by `from * 64 + to`.
+    /// The number of faults that block each direction, indexed by `pathIndex`.
     var blocks = [Int](repeating: 0, count: 64 * 64)
-    /// Added to the time of a packet on a way.
+    /// Extra latency in microseconds, indexed by `pathIndex`.
     var delays = [UInt64](repeating: 0, count: 64 * 64)
-    /// Kinds of messages that don't get through, by way.
+    /// The kinds of messages to drop, indexed by `pathIndex`.
     var filters = [[MessageFilter]](repeating: [], count: 64 * 64)
-    /// The lab's delays and losses, and what it does beside each heartbeat.
+    /// The failover lab's delay and loss model, and its hook for each heartbeat.
     var model: NetworkModel?
     var onHeartbeat: ((_ from: Int, _ to: Int) -> Void)?
 
@@ -52,13 +50,12 @@ final class Network {
 
     static func pathIndex(_ from: Int, _ to: Int) -> Int { from * 64 + to }
 
-    /// Whether packets get through one way.
     func isOpen(from: Int, to: Int) -> Bool { blocks[Self.pathIndex(from, to)] == 0 }
 
-    /// What every packet takes, in microseconds.
+    /// The minimum latency, in microseconds.
     static let latencyMin: UInt64 = 20
 
-    /// The time of one packet.
+    /// Draws the latency of one packet, in microseconds.
     func latency(from: Int, to: Int) -> UInt64 {
         Self.latencyMin + random.heavyTail(mean: settings.delayMicroseconds)
             + delays[Self.pathIndex(from, to)]
@@ -75,7 +72,7 @@ final class Network {
 
     // MARK: sending
 
-    /// Sends a message of the consensus core; it may be lost.
+    /// Sends a Raft message, which may be lost.
     func send(_ message: Message, from process: MemberProcess) {
         let world = world
         let from = process.node.machine
@@ -107,7 +104,7 @@ final class Network {
         }
     }
 
-    /// Passes requests on; those that can't be sent come back.
+    /// Forwards requests; those that cannot be sent are reported to the sender as `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], from process: MemberProcess, to member: UInt64) {
         guard let to = world.machine(of: member) else {
             return process.add(.forwardRefused(requests.map(\.sequence)))
@@ -125,7 +122,7 @@ final class Network {
         transmit(.requests(list.encoded()), on: link, isOutbound: true)
     }
 
-    /// Answers what a member forwarded, on its connection; lost if that is.
+    /// Sends responses to forwarded requests; drops them if the connection is down.
     func respond(_ responses: [ForwardedResponse], from process: MemberProcess, to member: UInt64) {
         guard let to = world.machine(of: member) else { return }
         let link = link(to, process.node.machine, .forward)
@@ -134,7 +131,7 @@ final class Network {
         transmit(.responses(list.encoded()), on: link, isOutbound: false)
     }
 
-    /// Brings a question or an answer of somebody who is no member yet, on a connection of its own; it may be lost.
+    /// Delivers a non-member's request, or the response to it, outside any link; it may be lost.
     func transmit(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard isOpen(from: from, to: to), !random.chance(perMillion: settings.losses) else { return }
         world.schedule(after: latency(from: from, to: to), arrive)
@@ -144,7 +141,7 @@ final class Network {
         let world = world
         let (from, to) =
             isOutbound ? (link.dialer, link.acceptor) : (link.acceptor, link.dialer)
-        // It may have broken over the packet before.
+        // Sending the previous packet may have reset the link.
         guard link.isUp else { return traceOutcome(of: packet, .lost, from, to) }
         if random.chance(perMillion: settings.resets) {
             world.faults.count(.connectionReset)
@@ -167,7 +164,7 @@ final class Network {
             at: arrival, .arrival(packet, link, epoch: link.epoch, isOutbound: isOutbound))
     }
 
-    /// What one end sends arrives in order, unless a message loses its place.
+    /// Returns a packet's arrival time, which preserves send order unless the packet is chosen for reordering.
     private func arrival(
         of packet: Packet, on link: Link, _ isOutbound: Bool, _ latency: UInt64
     ) -> Moment {
@@ -182,7 +179,7 @@ final class Network {
         return arrival
     }
 
-    /// A packet comes.
+    /// Delivers a packet, or holds it while the link is blocked or the receiver is paused.
     func arrive(_ packet: Packet, on link: Link, epoch: UInt32, isOutbound: Bool) {
         let (from, to) =
             isOutbound ? (link.dialer, link.acceptor) : (link.acceptor, link.dialer)
@@ -207,7 +204,7 @@ final class Network {
         guard link.epoch == epoch, let process = node.process else {
             return traceOutcome(of: packet, .lost, from, node.machine)
         }
-        // The machine has started again since: it resets a connection that it does not know.
+        // The acceptor has restarted, so it resets the unknown connection.
         guard node.machine == link.dialer || process.number == link.accepted.process else {
             traceOutcome(of: packet, .lost, from, node.machine)
             return breakLink(link)
@@ -217,7 +214,7 @@ final class Network {
         receive(packet, from: world.nodes[from].identity.memberID, by: process)
     }
 
-    /// What a blocked way held back goes on.
+    /// Retransmits the packets that a partition held back.
     func release(_ link: Link) {
         let outbound = link.heldOutbound
         let inbound = link.heldInbound

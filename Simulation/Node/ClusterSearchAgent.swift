@@ -15,29 +15,28 @@ final class ClusterSearchAgent {
     private var search: ClusterSearch
     private var random: RandomStream
 
-    /// How often of a thousand rounds a process dies, as long as there are faults.
+    /// Applies only during the fault phase.
     private static let crashesPerThousandRounds: UInt64 = 20
-    /// After this long nobody waits for those that have not said who they are.
+    /// How long a round waits for probe responses.
     private static let probeTimeoutMicroseconds: UInt64 = .milliseconds(700)
 
     init(world: World, node: SimulatedNode, search: ClusterSearch, random: RandomStream) {
         (self.world, self.node, self.search, self.random) = (world, node, search, random)
     }
 
-    /// Whether this is still the machine's process.
+    /// Whether this agent is still the machine's running process.
     private var isAlive: Bool { node.searchAgent === self }
 
-    // MARK: being asked
+    // MARK: serving requests
 
-    /// What it tells whoever asks who is there.
+    /// The response to a discovery probe.
     var participant: ParticipantResponse? { search.response(challenge: Bytes()) }
 
-    /// Takes an order to found; returns why not, or nil.
+    /// Handles a bootstrap request; returns the reason for rejecting it, or nil if accepted.
     func accept(_ proposal: BootstrapProposal) -> String? { search.accept(proposal) }
 
-    // MARK: asking
+    // MARK: probing and joining
 
-    /// Has the next round come.
     func schedule(after microseconds: UInt64) {
         world.schedule(after: microseconds) { [self] in if isAlive { turn() } }
     }
@@ -57,13 +56,13 @@ final class ClusterSearchAgent {
         }
     }
 
-    /// Whom the names lead to: DNS may lack anybody while there are faults, and has those that do not run.
+    /// The machines that DNS returns, including stopped ones; during the fault phase some may be missing.
     private var resolvedMachines: [Int] {
         let isPartial = !world.plan.isOver && random.chance(percent: 30)
         return world.nodes.indices.filter { _ in !isPartial || random.chance(percent: 60) }
     }
 
-    /// Asks one after the other for a place in the cluster.
+    /// Sends a join request to each member in turn, until one accepts it or reports that the cluster is full.
     private func join(_ members: ArraySlice<(address: Int, response: ParticipantResponse?)>) {
         guard let (machine, participant) = members.first, let participant else {
             return schedule(after: .milliseconds(500))
@@ -79,7 +78,7 @@ final class ClusterSearchAgent {
         }
     }
 
-    // MARK: the end
+    // MARK: finishing the search
 
     private func begin(_ stored: StoredIdentity) {
         do throws(StorageError) {
@@ -93,7 +92,7 @@ final class ClusterSearchAgent {
         end()
     }
 
-    /// Goes on as a member.
+    /// Restarts the machine as a member.
     private func end() {
         stop()
         world.start(node)
@@ -115,7 +114,7 @@ final class ClusterSearchAgent {
 }
 
 extension World {
-    /// Whether the data of a machine are a member's; else a process that looks for a cluster begins there.
+    /// Whether a machine's disk holds a member's data; if not, starts a `ClusterSearchAgent` on it.
     func belongsToMember(_ node: SimulatedNode) -> Bool {
         guard node.searchAgent == nil else { return false }
         let number = 1 << 42 | UInt64(node.machine) << 32 | UInt64(node.searchCount)
@@ -148,7 +147,7 @@ extension World {
         (node.identity, node.initialMembers, node.peers) = (
             stored.identity, stored.initialMembers, stored.peers
         )
-        // Those that heard of it before its machine was there dial it now.
+        // Peers that learned of this member before it had a machine can dial it now.
         for other in nodes where isNew {
             guard let process = other.process else { continue }
             network.update(process, process.directory.reachable)
@@ -156,9 +155,9 @@ extension World {
         return true
     }
 
-    // MARK: questions at peer URLs
+    // MARK: requests to peer URLs
 
-    /// Asks who is on a machine; there may be no answer.
+    /// Sends a discovery probe to a machine; `completion` is not called if no response arrives.
     func probeParticipant(of machine: Int, from sender: Int, _ completion: @escaping (ParticipantResponse) -> Void) {
         network.transmit(from: sender, to: machine) { [self] in
             let node = nodes[machine]
@@ -170,7 +169,7 @@ extension World {
         }
     }
 
-    /// Asks the member on a machine for a change that goes through the log; `end` follows once, in any case.
+    /// Sends a membership change to a machine; calls `end` exactly once, with the outcome or a timeout.
     func requestChange(
         _ change: ReplicaRequest.Body, at machine: Int, from sender: Int,
         _ end: @escaping (RequestOutcome) -> Void
@@ -184,7 +183,7 @@ extension World {
         schedule(after: .seconds(5)) { finish(.refused("no answer in time")) }
         network.transmit(from: sender, to: machine) { [self] in
             guard nodes[machine].isAwake(at: now), let process = nodes[machine].process else { return }
-            // The process keeps this, and the world the process.
+            // Unowned to avoid a retain cycle: the world holds the process, which holds this closure.
             process.submit(change) { [unowned self] outcome in
                 network.transmit(from: machine, to: sender) { finish(outcome) }
             }

@@ -9,26 +9,25 @@ import Storage
 
 /// The etcd data on one machine.
 struct EtcdMemberData {
-    /// Whose entries these are.
+    /// Which history a machine's etcd log belongs to.
     enum Origin: CaseIterable {
-        /// Those of the cluster that the others go on with.
+        /// The history of the cluster being migrated.
         case common
-        /// Another cluster's, whose member had the same id.
+        /// Another cluster that had a member with the same ID.
         case otherCluster
-        /// From before an old restore: each entry is of another term.
+        /// A history from before a restore, in which every entry has a different term.
         case otherTerms
-        /// The same terms, and something else in them.
+        /// The same terms, but different entry contents.
         case otherContent
-        /// All of them lie behind the others' last.
+        /// A log that starts after the last entry of the other members.
         case later
     }
 
     let origin: Origin
     let outline: EtcdLogOutline
-    /// The members as these entries name them.
+    /// The membership according to this log.
     let rows: [MemberRow]
 
-    /// Who a machine is by what it has.
     func identity(of node: SimulatedNode) -> Identity {
         guard origin == .otherCluster else { return node.identity }
         return Identity(clusterID: 0xc2, memberID: node.identity.memberID)
@@ -37,7 +36,7 @@ struct EtcdMemberData {
 
 /// The etcd data of all machines, the pages built from it, and the checks on the outcome.
 final class EtcdClusterData {
-    /// The pages of a new store, and what they were made of.
+    /// The pages of a new store, with the etcd data they were built from.
     struct Pages {
         let bytes: [UInt8]
         let header: StateHeader
@@ -45,16 +44,16 @@ final class EtcdClusterData {
     }
 
     unowned(unsafe) let world: World
-    /// Entries up to here had been committed: clients may have been told of them.
+    /// etcd's commit index; entries up to it may have been acknowledged to clients.
     let committed: UInt64
-    /// Who votes by the last change of the members.
+    /// The voters after the last membership change.
     let voters: [UInt64]
-    /// Who was removed, by the entry that says so.
+    /// Each removed member, with the index of the entry that removed it.
     let removals: [(index: UInt64, member: UInt64)]
     var pages: [String: Pages] = [:]
-    /// Who has ever held pages, by their digest.
+    /// For each digest, the members that have ever held those pages.
     private var holders: [String: Set<UInt64>] = [:]
-    /// The pages that the cluster was founded on.
+    /// The digest of the pages that the cluster was bootstrapped with.
     private var bootstrapDigest: String?
 
     init(
@@ -67,14 +66,14 @@ final class EtcdClusterData {
         self.removals = removals
     }
 
-    // MARK: what must hold
+    // MARK: invariants
 
-    /// A machine has written down what it promises.
+    /// Records that a member has persisted its migration state.
     func noteSaved(_ state: MigrationState, by member: UInt64) {
         if let image = state.image { holders[image.digest, default: []].insert(member) }
     }
 
-    /// A machine agrees to what another one asked.
+    /// Checks that a member grants a vote only to a member with the same history.
     func check(_ response: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
         guard response.isGranted, one.origin != other.origin else { return }
         world.fail(
@@ -83,7 +82,7 @@ final class EtcdClusterData {
         )
     }
 
-    /// A machine goes on as a member of the cluster that was founded on some pages.
+    /// Checks that the cluster bootstraps once, on pages that have all committed entries and that a quorum held.
     func check(_ digest: String, _ pages: Pages, for etcdData: EtcdMemberData) {
         func fail(_ text: String) {
             world.fail("takeover", "the cluster was bootstrapped \(text)")
@@ -104,15 +103,14 @@ final class EtcdClusterData {
     }
 }
 
-/// Chooses what the machines of a world have.
+/// Generates random etcd data for the machines of a world.
 private struct EtcdDataGenerator {
     private var random: RandomStream
     private var rows: [MemberRow]
     private let committed: UInt64
     private var removals: [(index: UInt64, member: UInt64)] = []
-    /// Whose entries are not the cluster's.
+    /// The members whose log belongs to another history.
     private var origins: [UInt64: EtcdMemberData.Origin] = [:]
-    /// The last entry of each member.
     private var lastIndexes: [UInt64: UInt64] = [:]
 
     /// - Parameter initialMembers: the members of the cluster, all of them voters.
@@ -121,12 +119,12 @@ private struct EtcdDataGenerator {
         rows = initialMembers
         committed = self.random.within(20...60)
         for row in rows { lastIndexes[row.id] = self.random.within(1...committed + 3) }
-        // Half of the clusters are as they should be.
+        // Half of the clusters have no anomalies.
         if self.random.chance(percent: 50) { addAnomalies() }
         ensureCommittedOnQuorum()
     }
 
-    /// Removes some members, takes the vote of another, and gives some the directories of others.
+    /// Randomly removes members, makes one a learner, and gives some a data directory from another history.
     private mutating func addAnomalies() {
         var machines = random.reordered(Array(rows.indices))
         for number in 0..<random.within(0...UInt64(rows.count - 1) / 2) {
@@ -136,7 +134,7 @@ private struct EtcdDataGenerator {
         if machines.count > 1, random.chance(percent: 50), let machine = machines.popLast() {
             rows[machine].role = .learner
         }
-        // So many may be missing that the others are a majority.
+        // The voters with the cluster's own history must remain a majority.
         let missing = random.within(0...UInt64(machines.count - 1) / 2)
         for machine in machines.prefix(Int(missing)) {
             origins[rows[machine].id] = random.pick(
@@ -144,7 +142,7 @@ private struct EtcdDataGenerator {
         }
     }
 
-    /// Gives a majority of those who voted at each time all that was committed by then.
+    /// Ensures that each committed entry is on a majority of the voters at that index.
     private mutating func ensureCommittedOnQuorum() {
         for end in removals.map(\.index) + [committed] {
             let voters = voters(before: end)
@@ -155,11 +153,11 @@ private struct EtcdDataGenerator {
                 missing -= 1
             }
         }
-        // Nobody hears of more than its removal.
+        // A removed member receives no entries after its removal.
         for (index, member) in removals { lastIndexes[member] = min(lastIndexes[member] ?? 0, index) }
     }
 
-    /// Who voted on an entry: a removal counts from the next one on.
+    /// The voters for the entry at `end`; a removal takes effect at the following entry.
     private func voters(before end: UInt64) -> [UInt64] {
         rows(through: end - 1).filter { $0.role == .voter }.map(\.id)
     }
@@ -180,7 +178,7 @@ private struct EtcdDataGenerator {
         let start: UInt64 = origin == .later ? 1000 : 0
         var outline = EtcdLogOutline()
         for index in start + 1...start + last {
-            // What was not committed may be another leader's on each machine.
+            // Uncommitted entries may come from different leaders on different machines.
             var term = index <= start + committed ? 2 : 3 + UInt64(machine % 2)
             if origin == .otherTerms { term += 7 }
             let content = UInt32(index * term) ^ (origin == .otherContent ? 99 : 0)
@@ -193,15 +191,15 @@ private struct EtcdDataGenerator {
 }
 
 extension World {
-    /// Has machines with what etcd's members left: a majority of the voters has all that was committed, others may be
-    /// behind, learners, removed, or have a directory that is not this cluster's.
+    /// Gives each machine etcd data: a majority of the voters has all committed entries, and the rest may be behind,
+    /// learners, removed, or from another history.
     func seedEtcdData(_ initialMembers: [MemberRow]) {
         let generator = EtcdDataGenerator(
             initialMembers, RandomStream(seed: setup.seed, .node, number: 1 << 41))
         let etcdCluster = generator.clusterData(of: self)
         for node in nodes {
             let etcdData = generator.memberData(of: node.identity.memberID, at: node.machine)
-            // The others do without it, and its operator has been told to move the directory away.
+            // The cluster migrates without this member, whose operator is told to move the directory away.
             if etcdData.origin != .common { node.isRetired = true }
             node.peers = etcdData.rows
             // A member that knows of its removal does not start.

@@ -1,5 +1,5 @@
 // MemberLoop.swift: one event loop of a member with its services, on virtual time.
-// Belongs here: timers, the mailbox, handing calls in. Never here: what the services do (Services/API).
+// Belongs here: timers, the mailbox, submitting requests. Never here: the services' logic (Services/API).
 // Source: Server/Loops/LoopSet.swift and LoopRuntime.swift.
 
 @testable import Calls
@@ -9,7 +9,6 @@ import Storage
 @testable import Member
 @testable import Services
 
-/// What a loop is made of.
 struct LoopDependencies {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
@@ -21,7 +20,6 @@ struct LoopDependencies {
     let memory: ClientMemory
 }
 
-/// One event loop.
 final class MemberLoop: LoopEnvironment {
     private let processNumber: Int
     private unowned(unsafe) let world: World
@@ -34,7 +32,7 @@ final class MemberLoop: LoopEnvironment {
     private(set) var eventBytesWaiting = 0
     private var services: RequestRouter?
     private let dependencies: LoopDependencies
-    /// What the services, and the connections of clients, charge.
+    /// The account that the services and client connections charge their memory to.
     let memory: MemoryAccount
     /// The connection that most clients share if memory is limited, so that their requests form bursts.
     let sharedConnection = ConnectionLoad()
@@ -49,10 +47,10 @@ final class MemberLoop: LoopEnvironment {
         random = RandomStream(seed: dependencies.seed, .node, number: UInt64(index))
     }
 
-    /// The process; nil once it has ended.
+    /// The owning process; nil once it has exited.
     private var process: MemberProcess? { node.running(processNumber) }
 
-    /// The services, made when they are first wanted.
+    /// The request router, created on first use.
     var router: RequestRouter {
         if let services { return services }
         let store = LoopStore(pages: dependencies.pages) { _ in }
@@ -81,7 +79,7 @@ final class MemberLoop: LoopEnvironment {
         return made
     }
 
-    /// Lets go of the services, which hold this loop as their environment.
+    /// Releases the services, breaking their retain cycle with this loop.
     func close() {
         services?.abandon()
         services = nil
@@ -93,7 +91,7 @@ final class MemberLoop: LoopEnvironment {
 
     var nonce: UInt64 { random.next() }
 
-    // Its zero means nothing, as that of a node's clock.
+    // The epoch is arbitrary, like that of `NodeClock`.
     var wallClockSeconds: Int64 { Int64(world.now.microseconds / 1_000_000) }
 
     func compute(
@@ -104,7 +102,7 @@ final class MemberLoop: LoopEnvironment {
         return true
     }
 
-    /// What hashing a password takes at most on the threads for that.
+    /// The maximum simulated time to hash a password on a worker thread.
     private static let computeMicrosecondsMax: UInt64 = 200_000
 
     func later(_ body: @escaping () -> Void) {
@@ -115,9 +113,7 @@ final class MemberLoop: LoopEnvironment {
         wait(until: now.advanced(milliseconds: milliseconds), body)
     }
 
-    /// Looks each second whether the time has come.
-    ///
-    /// The clock may have stood still meanwhile, or stand now and be mended before it would have gone on by itself.
+    /// Runs `body` once the machine's clock reaches `tick`; polls each second, because the clock may freeze or thaw.
     private func wait(until tick: Tick, _ body: @escaping () -> Void) {
         let next = world.now.after(microseconds: .seconds(1))
         process?.at(min(node.clock.moment(of: tick, now: world.now), next)) { [self] _ in
@@ -147,14 +143,14 @@ final class MemberLoop: LoopEnvironment {
 
     // MARK: the mailbox
 
-    /// Takes what the replica posted, a little later, as another thread would.
+    /// Delivers the replica's messages after a random delay, as if they crossed threads.
     func receive(_ messages: [LoopMessage]) {
         for case .events(let events) in messages { eventBytesWaiting += events.byteCount }
         var delay = world.processRandom.within(1...world.setup.turnMicroseconds)
         if world.buggify.fires(.lateDelivery) {
             delay += world.buggify.draw(0...Self.lateMicrosecondsMax)
         }
-        // Two deliveries never overtake each other.
+        // Deliveries stay in order.
         lastDelivery = max(
             lastDelivery.after(microseconds: 1), world.now.after(microseconds: delay))
         process?.at(lastDelivery) { [self] _ in
@@ -168,6 +164,6 @@ final class MemberLoop: LoopEnvironment {
 
     private var lastDelivery = Moment.zero
 
-    /// How late it may be where `lateDelivery` strikes.
+    /// The maximum delay that the buggify point `lateDelivery` adds.
     static let lateMicrosecondsMax: UInt64 = .milliseconds(200)
 }

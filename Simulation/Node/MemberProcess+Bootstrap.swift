@@ -9,7 +9,7 @@ import Storage
 @testable import Settings
 
 extension MemberProcess {
-    /// Asks until this member may vote, or somebody has seen it before: then its disk was lost.
+    /// Polls the other initial members until this member may vote; rejoins if they report that it lost its disk.
     func confirmBootstrap() {
         var verdicts: [BootstrapVerdict] = []
         for row in node.initialMembers where row.id != node.identity.memberID {
@@ -41,7 +41,7 @@ extension MemberProcess {
         return BootstrapVerdict(response, to: node.identity)
     }
 
-    /// What one that starts without data reads of this member's answer; nil if there is none.
+    /// Handles a bootstrap request, passing both messages through the codec; nil if there is no response.
     func respond(to request: BootstrapRequest) -> BootstrapResponse? {
         do throws(WireError) {
             let decoded = try BootstrapRequest(decoding: request.encoded())
@@ -53,9 +53,9 @@ extension MemberProcess {
         }
     }
 
-    /// A peer has the cluster's data: this member records that and stops, as in PeerEvidence.swift.
+    /// Records that a peer's data supersedes this member's, and exits, as in PeerEvidence.swift.
     ///
-    /// No fault of a scenario brings that about, so there it is a false alarm.
+    /// No scenario fault causes this, so it also fails the run as a false positive.
     func stop(for supersession: Supersession) {
         world.fail("supersession", "\(node.name) stops, because \(supersession)")
         do throws(StorageError) {
@@ -66,10 +66,10 @@ extension MemberProcess {
         world.end(node, .failed("\(supersession)"))
     }
 
-    /// From now on this member takes part, and there is a cluster to be lost.
+    /// Records that this member may now vote, so the cluster may have data to lose.
     func noteVote() { world.membershipOperator?.mayHaveVoted = true }
 
-    /// Its operator reads why it stopped, and starts it as one that lost its disk; or it looks for the cluster itself.
+    /// Restarts a rejected member with a new identity, as an operator or automatic membership would.
     private func rejoin(because reason: BootstrapError) {
         world.marks.reach(.founderRefused)
         guard !world.setup.hasAutomaticMembership else { return discardIdentity(because: reason) }

@@ -1,5 +1,5 @@
 // MemberProcess+Content.swift: all keys and all pages that a member holds, read from its store.
-// Belongs here: reading. Never here: judging (Checkers/).
+// Belongs here: reading the store. Never here: checking the contents (Checkers/).
 
 import Storage
 
@@ -7,14 +7,14 @@ import Storage
 @testable import Member
 
 extension MemberProcess {
-    /// Every live key as published, in key order.
+    /// The live keys of the published state, in key order.
     func content() throws(StorageError) -> FinalContent {
         let (revision, live) = try liveKeys()
         return FinalContent(
             member: node.identity.memberID, revision: revision, keyValues: live.map(\.item))
     }
 
-    /// The published revision, and every live key with the place of its newest change, in key order.
+    /// The published revision, and the live keys in key order, each with the revision of its last change.
     func liveKeys() throws(StorageError) -> (
         revision: Int64, live: [(revision: PackedRevision, item: KeyValue)]
     ) {
@@ -38,21 +38,21 @@ extension MemberProcess {
         return (revision, live)
     }
 
-    /// Whether the database file has no bad page; the member sees to those there are.
+    /// Whether a scrub finds no corrupt page; also starts the repair of any that it finds.
     var isFileIntact: Bool {
         do throws(StorageError) {
             let count = Int(store.pages.checkpointState.pageCount)
             guard count > 0 else { return true }
             let result = try store.pages.scrub(from: 1, count: count)
             checkpoints.repair(result.corruptPages)
-            // What a checkpoint is about to write can't be judged before it has ended.
+            // Pages that a checkpoint is about to write cannot be verified until it completes.
             return result.corruptPages.isEmpty && result.postponedPages == 0 && replica.corruption == nil
         } catch {
             return false
         }
     }
 
-    /// A sum over each page as published, independent of those that the store keeps.
+    /// An FNV-1a hash of each published page, independent of the store's own checksums.
     func pageSums() throws(StorageError) -> [UInt64] {
         var sums: [UInt64] = []
         for page in 0..<store.pages.committedState.pageCount {

@@ -1,5 +1,5 @@
-// MemberProcess+Disk.swift: the log's writer, its housekeeper and the checkpointer, as events.
-// Belongs here: when each works, and how long that takes. Never here: the work (Storage, CheckpointWork).
+// MemberProcess+Disk.swift: runs the log writer, log housekeeping and the checkpointer as simulated events.
+// Belongs here: their scheduling and latency. Never here: the work itself (Storage, CheckpointWork).
 // Source: Machine/LogWriter.swift and Server/Node/Checkpointer.swift.
 
 import Raft
@@ -10,7 +10,7 @@ import Raft
 extension MemberProcess {
     // MARK: the log
 
-    /// Lets the log's writer work if there is anything to write.
+    /// Schedules a flush if the log has queued data.
     func scheduleFlush() {
         guard hasLogWriter else { return }
         if waitsForSpace, store.log.isRetryDue { waitsForSpace = false }
@@ -30,7 +30,7 @@ extension MemberProcess {
             world.faults.count(.diskStall)
             time += faults.stallMicroseconds
         }
-        // The bytes may reach the medium at once and the news later, or both at the end.
+        // Write either at the start or at the end of the sync; completion is reported at the end in both cases.
         if stall == 0, world.diskRandom.chance(percent: 50) {
             let report = write()
             after(microseconds: time) { $0.finishFlush(report) }
@@ -39,9 +39,9 @@ extension MemberProcess {
         }
     }
 
-    /// What the next sync takes.
+    /// Draws the latency of the next sync.
     ///
-    /// One that is under way when disks are healed still takes its time: a healed cluster must not fail for it.
+    /// It is capped because a sync in progress outlasts the healing of the disk, and must not fail the liveness check.
     private func drawSyncTime() -> UInt64 {
         let usual = node.disk.faults.syncMicroseconds
         let time = world.setup.hasConstantSyncTime ? usual : world.diskRandom.heavyTail(mean: usual)
@@ -50,10 +50,10 @@ extension MemberProcess {
 
     private static let syncMicrosecondsMax: UInt64 = .seconds(30)
 
-    /// The files of the log in use, oldest first; the last one is being written.
+    /// The paths of the log segments, oldest first; the last one is being written.
     var segmentPaths: [String] { store.log.segments.map(\.file.path) }
 
-    /// Begins to save what is queued, on a disk whose power is about to go.
+    /// Writes the queued log data immediately, so that a pending power loss can tear it.
     func flushBeforePowerLoss() { _ = write() }
 
     private func write() -> LogReport? {
@@ -104,7 +104,6 @@ extension MemberProcess {
         continueCheckpoints()
     }
 
-    /// Has the checkpointer do its next piece of work.
     func continueCheckpoints() {
         checkpointerWakeTime = nil
         after(microseconds: checkpoints.isRunning ? drawSyncTime() : 1) { $0.workOnCheckpoints() }
@@ -121,12 +120,12 @@ extension MemberProcess {
         case .wait(let tick): waitWithCheckpoints(until: tick)
         case .ended: break
         }
-        // A checkpoint that was begun has something for the log.
+        // A new checkpoint has queued its intent record in the log.
         scheduleFlush()
     }
 
     private func waitWithCheckpoints(until tick: Tick) {
-        // The clock may stand still, and be mended before it would have gone on by itself.
+        // Wake at least once per second, because a frozen clock may be thawed early.
         let moment = min(
             node.clock.moment(of: tick, now: world.now), world.now.after(microseconds: .seconds(1)))
         checkpointerWakeTime = moment
@@ -139,7 +138,7 @@ extension MemberProcess {
         }
     }
 
-    /// Notes what the server would log.
+    /// Traces what the real server would log.
     func note(_ report: CheckpointReport) {
         switch report {
         case .written(let index, let pageCount):
@@ -154,13 +153,13 @@ extension MemberProcess {
 
     // MARK: stopping
 
-    /// Ends turns, checkpoints and the log, as a member does that is not killed.
+    /// Shuts down the replica, the checkpointer and the log gracefully.
     ///
-    /// - Parameter restarts: whether another process follows for which clients wait.
+    /// - Parameter restarts: whether the member restarts immediately, with clients waiting for it.
     func close(restarts: Bool) {
         for step in StopStep.order {
             switch step {
-            // These take time, or are about others: `World.stop` and `World.end`.
+            // These steps take time or involve other machines, so `World.stop` and `World.end` perform them.
             case .transferLeadership, .endCalls, .disconnect: break
             case .endTurns: member.stop()
             case .checkpoint: finishCheckpoints(restarts: restarts)
@@ -169,7 +168,7 @@ extension MemberProcess {
         }
     }
 
-    /// Lets the checkpointer come to its end, while the log's writer works beside it.
+    /// Runs the checkpointer to completion, flushing the log between its steps.
     private func finishCheckpoints(restarts: Bool) {
         checkpoints.end(restarts: restarts)
         var time = tick
@@ -187,7 +186,7 @@ extension MemberProcess {
         world.fail("stop", "\(node.name) waits for its log and never exits")
     }
 
-    /// How often the checkpointer may wait at the end: for its intent, and for space that does not come.
+    /// The maximum number of checkpointer waits at shutdown, for its intent record or for disk space.
     private static let lastWaitsMax = 10
 
     private func sealLog() {
@@ -199,7 +198,7 @@ extension MemberProcess {
         }
     }
 
-    /// Whether the database file has all that is committed, so that it can be opened by itself.
+    /// Whether the database file has all committed entries, so that it can be opened without the log.
     var isFileComplete: Bool {
         store.pages.checkpointState.index == store.pages.committedState.index
     }

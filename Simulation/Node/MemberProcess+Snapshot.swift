@@ -1,24 +1,22 @@
-// MemberProcess+Snapshot.swift: fetching pages or a snapshot from another member, piece by piece.
-// Belongs here: the way between the two ends. Never here: what they say (Member/Transfer), pages and files
-// (Storage/Snapshot).
+// MemberProcess+Snapshot.swift: fetches pages or a snapshot from another member, in chunks.
+// Belongs here: the simulated transport. Never here: the protocol (Member/Transfer), storage (Storage/Snapshot).
 // Source: Server/Peers/SnapshotExchange.swift, SnapshotSender.swift and SnapshotReceiver.swift.
 
 import Storage
 
 @testable import Member
 
-/// One transfer between two processes.
 final class SnapshotTransfer {
-    /// Transfers that a process sends at once.
+    /// The maximum number of concurrent outgoing transfers per process.
     private static let sendersMax = 2
     private static let chunkBytes = 16 << 10
-    /// Reads of 64 KiB in the search for more bad pages: the time for it is bounded.
+    /// Limits the search for more corrupt pages, in 64 KiB reads, in place of the real time limit.
     private static let searchReadsMax = 64
 
     private let source: MemberProcess
     private let target: MemberProcess
     private let fetch: SnapshotFetch
-    /// What the source answers now.
+    /// The source's responder for the current request.
     private var reply: SnapshotResponder?
     private var isSending = false
 
@@ -35,7 +33,7 @@ final class SnapshotTransfer {
     }
 
     private var isPossible: Bool {
-        // A connection on which nothing comes for ever is given up.
+        // A permanently paused peer counts as a connection that timed out.
         source.isAlive && target.isAlive
             && source.node.pausedUntil < .never && target.node.pausedUntil < .never
             && source.world.network.isOpen(from: source.node.machine, to: target.node.machine)
@@ -59,7 +57,7 @@ final class SnapshotTransfer {
         }
     }
 
-    /// Puts a question to the source, as it comes out of its frame.
+    /// Sends a request to the source, encoding and decoding it on the way.
     private func send(_ request: SnapshotFetchRequest) {
         let (kind, bytes) = request.frame
         let opened = sending { () throws(StorageError) in
@@ -72,7 +70,7 @@ final class SnapshotTransfer {
         next()
     }
 
-    /// What the source's end does; nil if it can't, of which the target learns no more than that.
+    /// Runs a step on the source; returns nil on error, whose cause the target does not learn.
     private func sending<Result>(_ body: () throws(StorageError) -> Result) -> Result? {
         do throws(StorageError) {
             return try body()
@@ -137,7 +135,7 @@ final class SnapshotTransfer {
         reply = nil
     }
 
-    /// - Parameter error: what was wrong at the target's end; nil if nothing came any more.
+    /// - Parameter error: the error on the target; nil if the source stopped sending.
     private func fail(_ error: StorageError? = nil) {
         stopSending()
         guard target.isAlive else { return }
@@ -154,7 +152,7 @@ final class SnapshotTransfer {
         }
     }
 
-    /// Lets the target go on with the database that it has.
+    /// Ends the transfer and resumes checkpoints on the target's existing database.
     private func end(_ error: StorageError? = nil) {
         stopSending()
         target.fetchPlan.ended(error, now: target.tick)
@@ -163,14 +161,14 @@ final class SnapshotTransfer {
 }
 
 extension MemberProcess {
-    /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
+    /// Starts fetching a snapshot; returns false if a fetch is running or was attempted recently.
     ///
-    /// - Parameter corruption: what of the own database must not be relied on.
+    /// - Parameter corruption: the parts of the local database that cannot be trusted.
     @discardableResult
     func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
     {
         guard fetchPlan.begin(now: tick) else { return false }
-        // One that is down is dialled in vain.
+        // If the source is down, this counts as a failed attempt.
         guard let source = world.machine(of: member).flatMap({ world.nodes[$0].process }) else {
             fetchPlan.ended(nil, now: tick)
             return true

@@ -1,7 +1,6 @@
-// MemberProcess.swift: a running member, hosted by events instead of threads.
-// Belongs here: opening, when the replica takes turns, its inbox. Elsewhere: ProcessOutput (what the replica says),
-// +Disk (the log's writer and the checkpointer), +Snapshot. Never here: any decision of the server (Replica,
-// RequestRouter).
+// MemberProcess.swift: a running member, driven by simulated events instead of threads.
+// Belongs here: startup, scheduling turns, the inbox. Elsewhere: output (ProcessOutput.swift), disk work and snapshots
+// (MemberProcess+*.swift). Never here: server logic (Replica, RequestRouter).
 // Source: Server/Node/ServerNode.swift and ReplicaLoop.swift, which host a member on threads.
 
 @testable import Calls
@@ -12,93 +11,84 @@ import Storage
 @testable import Offline
 @testable import Services
 
-/// How a process ends.
+/// Why a process exits.
 enum ProcessEnd: Equatable {
-    /// The process alone is gone: what it wrote is in the system's memory.
+    /// The process was killed; its unsynced writes stay in the page cache.
     case killed
-    /// The machine lost its power.
     case powerLost(PowerLoss)
-    /// It stopped in good order.
     case stopped
-    /// It could not go on.
     case failed(String)
-    /// It was removed from the cluster.
     case removed
-    /// A snapshot lies ready.
+    /// The process restarts to install a fetched snapshot.
     case reinstall
 }
 
-/// Whom the work of checkpoints speaks to; it is made before the process is complete.
+/// Lets the checkpoint callback refer to the process before its initializer has finished.
 private final class CheckpointHost {
     weak var process: MemberProcess?
 }
 
-/// One member's process.
 final class MemberProcess: MemberHost {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
-    /// Tells this process from others on the machine.
+    /// Distinguishes this process from earlier and later ones on the machine.
     let number: Int
     let store: OpenedStore
     let member: HostedMember
-    /// The member's, without a way round.
     let replica: Replica
     let status = SharedStatus()
     let clientMemory: ClientMemory
     let directory: PeerDirectory
     let output: ProcessOutput
     let loops: [MemberLoop]
-    /// What this member agreed on when its cluster came from etcd.
+    /// The persisted migration state; nil unless the cluster was migrated from etcd.
     let migration: MigrationState?
     let dataDirectory: DataDirectory
 
     private let inbox: ReplicaInbox
     private var isTurnScheduled = false
-    /// When it takes a turn though nothing has come, and when it looks at that next: earlier, mostly, for every
-    /// turn puts off what the one before wanted.
+    /// The deadline for a turn without input, and the time of the event that checks it; the check is usually earlier,
+    /// because each turn postpones the deadline.
     private var wake = Moment.never
     private var nextWakeCheck = Moment.never
-    /// What the disk had read when the last turn began.
+    /// The disk's read count at the start of the last turn.
     private var readsBefore = 0
-    /// Until then the replica's thread waits for what the last turn read from the disk.
+    /// The replica's thread is blocked on the last turn's disk reads until this time.
     private var readsUntil = Moment.zero
-    /// What ended it during a turn.
+    /// Set during a turn to make the process exit after it.
     var ending: ProcessEnd?
-    /// When clients may connect.
+    /// Decides when clients may connect.
     private var gate = ClientGate()
-    /// How far its wait has come; `begun` and `open` follow each other.
+    /// Advances from `closed` to `begun` (waiting for `gate`) to `open`.
     private var gateState = GateState.closed
-    /// The next look is under way.
     private var isGateCheckScheduled = false
-    /// It is not about to stop.
+    /// False once shutdown has begun.
     var acceptsCalls = true
-    /// Whether clients can connect.
     var servesClients: Bool { gateState == .open && acceptsCalls }
     private enum GateState { case closed, begun, open }
-    // The log's writer and the checkpointer, see +Disk.
+    // State of the log writer and the checkpointer (MemberProcess+Disk.swift).
     var hasLogWriter = false
     var isFlushing = false
     var waitsForSpace = false
     var isHousekeeping = false
-    /// How much longer the next write of the log takes than it would; none of it is on the disk before the end.
+    /// Extra latency for the next log flush, which writes nothing until the delay is over.
     var logStallMicroseconds: UInt64 = 0
-    /// When the checkpointer goes on if nobody calls it before; nil while it works.
+    /// When the checkpointer resumes unless woken earlier; nil while it is working.
     var checkpointerWakeTime: Moment?
-    /// The log's writer has ended.
+    /// Whether the log writer has shut down.
     var isLogSealed = false
-    /// Writes the continuous backup, see +Archive.
+    /// Writes the continuous backup (MemberProcess+Archive.swift).
     var archiver: Archiver?
-    // Transfers of snapshots, see +Snapshot.
+    // State of snapshot transfers (MemberProcess+Snapshot.swift).
     var fetchPlan = FetchPlan()
     var snapshotsSent = 0
-    /// Who waits for the answer to a question of somebody who is no member, by its number.
+    /// Callbacks for requests from non-members, indexed by request number.
     private var joinCompletions: [(RequestOutcome) -> Void] = []
 
     static let directoryPath = "data"
-    /// The longest that reads of one turn take: as the fault `slow`, no worse.
+    /// Caps the read latency of one turn at the maximum delay of the fault `slow`.
     private static let readMicrosecondsMax: UInt64 = .milliseconds(500)
 
-    /// Opens the store.
     init(world: World, node: SimulatedNode) throws(StorageError) {
         self.world = world
         self.node = node
@@ -153,17 +143,17 @@ final class MemberProcess: MemberHost {
                 notify: inbox.add, report: { checkpointHost.process?.note($0) }),
             output: output)
         replica = member.replica
-        // The least work there is: what hashing takes is drawn (`MemberLoop.compute`).
+        // Use the minimum bcrypt cost; `MemberLoop.compute` simulates the hashing time.
         let auth = AuthSettings(bcryptCost: 4, trustsCertificates: true)
         let parts = LoopDependencies(
             world: world, node: node, identity: node.identity, status: status,
             pages: store.pages, seed: seed, auth: auth, memory: clientMemory)
         loops = (0..<settings.loopCount).map { MemberLoop(parts, index: $0) }
-        // If the power was about to go, then during the start.
+        // Disarm a power loss that was meant for startup and did not trigger.
         node.disk.operationsLeft = nil
         output.process = self
         checkpointHost.process = self
-        // The inbox is the process' own, and all is on one thread.
+        // Safe because the process owns the inbox and the world runs on one thread.
         nonisolated(unsafe) unowned(unsafe) let process = self
         inbox.setWake { process.scheduleTurn() }
     }
@@ -171,13 +161,10 @@ final class MemberProcess: MemberHost {
     var settings: ReplicaSettings { member.settings }
     var checkpoints: CheckpointWork { member.checkpoints }
 
-    /// What the machine's clock shows now.
     var tick: Tick { node.clock.tick(at: world.now) }
 
-    /// Whether it still runs.
     var isAlive: Bool { node.process === self }
 
-    /// Begins.
     func start() {
         for step in StartStep.allCases { perform(step) }
     }
@@ -205,7 +192,7 @@ final class MemberProcess: MemberHost {
         }
     }
 
-    /// Lets clients in once there is something to serve.
+    /// Starts accepting clients once `gate` opens.
     private func checkGate() {
         guard gateState == .begun else { return }
         switch gate.check(now: tick) {
@@ -216,7 +203,7 @@ final class MemberProcess: MemberHost {
         case .wait(let end, _):
             guard !isGateCheckScheduled else { return }
             isGateCheckScheduled = true
-            // The clock may stand still, and be mended before it would have gone on by itself.
+            // Check at least once per second, because a frozen clock may be thawed early.
             let next = world.now.after(microseconds: .seconds(1))
             at(min(node.clock.moment(of: end, now: world.now), next)) { process in
                 process.isGateCheckScheduled = false
@@ -225,7 +212,7 @@ final class MemberProcess: MemberHost {
         }
     }
 
-    /// The replica has something to serve.
+    /// Reports that a condition for serving clients is met.
     func allow(_ reason: ClientGate.Reason) {
         gate.allow(reason)
         checkGate()
@@ -233,7 +220,7 @@ final class MemberProcess: MemberHost {
 
     // MARK: events
 
-    /// Runs `body` after some time unless the process has ended; a paused one runs it later.
+    /// Runs `body` after a delay unless the process has exited; a pause postpones it.
     func after(microseconds: UInt64, _ body: @escaping (MemberProcess) -> Void) {
         at(world.now.after(microseconds: microseconds), body)
     }
@@ -245,7 +232,7 @@ final class MemberProcess: MemberHost {
 
     // MARK: the replica's inbox
 
-    /// Adds requests; those that are too many stay in `batch`.
+    /// Queues requests; those that do not fit stay in `batch`.
     func add(_ batch: inout [ReplicaRequest]) {
         if !world.buggify.fires(.fullInbox) { inbox.add(&batch) }
     }
@@ -257,7 +244,7 @@ final class MemberProcess: MemberHost {
 
     func add(_ item: ReplicaNotification) { inbox.add(item) }
 
-    /// Passes on what somebody asks for who is no member.
+    /// Submits a request from a non-member.
     func submit(_ change: ReplicaRequest.Body, _ completion: @escaping (RequestOutcome) -> Void) {
         joinCompletions.append(completion)
         var batch = [
@@ -271,14 +258,14 @@ final class MemberProcess: MemberHost {
         joinCompletions[Int(number)](content)
     }
 
-    /// Nobody gets an answer any more.
+    /// Drops the callbacks of non-members' requests without calling them.
     func dropJoinCompletions() { joinCompletions = [] }
 
     private func scheduleTurn() {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
         let world = world
-        // At once it finds what called for it, and nothing else.
+        // A tiny turn starts immediately, so it sees only the input that triggered it.
         let isTiny = world.buggify.fires(.tinyTurn)
         let delay = isTiny ? 1 : world.processRandom.within(1...world.setup.turnMicroseconds)
         let moment = world.now.after(microseconds: delay + node.turnMicroseconds)
@@ -293,9 +280,7 @@ final class MemberProcess: MemberHost {
         member.turn(on: self)
     }
 
-    /// Lets what a turn read from a slow disk take its time.
-    ///
-    /// That holds up the next turn, for how much it is shows only once this one is over.
+    /// Charges the latency of a turn's disk reads to the next turn, because their number is known only afterward.
     private func waitForReads() {
         let time = UInt64(node.disk.reads - readsBefore) * node.disk.faults.readMicroseconds
         readsUntil = world.now.after(microseconds: min(time, Self.readMicrosecondsMax))
@@ -303,7 +288,7 @@ final class MemberProcess: MemberHost {
 
     // MARK: MemberHost
 
-    /// What the clock shows once the disk has read what the last turn wanted.
+    /// The clock's time after the last turn's disk reads have completed.
     var now: Tick { node.clock.tick(at: max(world.now, readsUntil)) }
 
     func send(after requests: [ReplicaRequest]) {
@@ -338,9 +323,9 @@ final class MemberProcess: MemberHost {
         world.schedule(at: moment, .wake(node, number: number))
     }
 
-    /// Whether the time has come; if not, it looks again.
+    /// Whether the wake deadline has passed; if not, schedules another check.
     func isWakeDue() -> Bool {
-        // Another look was meant.
+        // This check was superseded by another.
         guard nextWakeCheck == world.now else { return false }
         nextWakeCheck = .never
         guard wake > world.now else { return true }
@@ -348,7 +333,7 @@ final class MemberProcess: MemberHost {
         return false
     }
 
-    /// Takes a turn, unless one is about to come.
+    /// Runs a turn if the wake deadline has passed and no turn is scheduled.
     func wakeUp() {
         guard wake <= world.now, !isTurnScheduled else { return }
         turn()
@@ -356,9 +341,9 @@ final class MemberProcess: MemberHost {
 }
 
 extension ReplicaSettings {
-    /// Takes over what a world sets for all of its processes.
+    /// Applies the settings that all processes of a world share.
     fileprivate mutating func apply(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
-        // All is on one thread, and the world outlives its processes.
+        // Safe because the world runs on one thread and outlives its processes.
         nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
         readClocks = { node.clocks(at: world.now) }
         keep(to: setup.memoryBudget(at: node.machine))

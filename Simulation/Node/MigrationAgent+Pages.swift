@@ -31,7 +31,7 @@ extension MigrationAgent {
         }
     }
 
-    /// Makes the tables of a new store; each member's have a mark of their own, so that two kinds are told apart.
+    /// Builds a new store's pages, with a marker unique to this process so that different builds are distinguishable.
     private func makePages() -> MigrationImage? {
         let disk = SimulatedDisk(random: random, counter: world.faults)
         do {
@@ -65,9 +65,9 @@ extension MigrationAgent {
         }
     }
 
-    // MARK: the end
+    // MARK: completing the migration
 
-    /// Goes on as a member of the new cluster.
+    /// Installs the agreed pages, if this machine has them, and restarts as a member of the new cluster.
     func begin(_ state: MigrationState) {
         guard let pages = etcdCluster.pages[state.finalDigest], let directory else { return }
         etcdCluster.check(state.finalDigest, pages, for: etcdData)

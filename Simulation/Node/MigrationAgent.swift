@@ -1,6 +1,6 @@
 // MigrationAgent.swift: a machine with an etcd member's data, until the in-place migration completes.
-// Belongs here: requests, responses, crashes. Elsewhere: +Pages. Never here: the decision (Member/Migration), the
-// etcd data (EtcdClusterData.swift).
+// Belongs here: requests, responses, crashes. Elsewhere: pages (MigrationAgent+Pages.swift). Never here: the decision
+// (Member/Migration), the etcd data (EtcdClusterData.swift).
 // Source: MigrationSession.swift and EtcdMigration.swift, whose order of steps this follows.
 
 import Raft
@@ -16,19 +16,19 @@ final class MigrationAgent {
     unowned(unsafe) let node: SimulatedNode
     let etcdCluster: EtcdClusterData
     let etcdData: EtcdMemberData
-    /// The process; nil while it is down.
+    /// The running process's voting state; nil while the process is down.
     private(set) var vote: MigrationVote?
     private var files: MigrationFiles?
     private(set) var directory: DataDirectory?
-    /// Tells this process from others on the machine.
+    /// Distinguishes this process from earlier and later ones on the machine.
     private(set) var number = 0
     var workEnds: Moment?
     var random: RandomStream
 
-    /// How often of a thousand turns a process dies, as long as there are faults.
+    /// Applies only during the fault phase.
     private static let crashesPerThousandTurns: UInt64 = 8
 
-    /// - Parameter earlierStarts: processes of an earlier migration; pages are told apart by their maker's number.
+    /// - Parameter earlierStarts: the process count of an earlier migration, so that page markers stay unique.
     init(
         world: World, node: SimulatedNode, etcdCluster: EtcdClusterData, etcdData: EtcdMemberData,
         earlierStarts: Int = 0
@@ -41,9 +41,8 @@ final class MigrationAgent {
         random = RandomStream(seed: world.setup.seed, .node, number: 1 << 40 | UInt64(node.machine))
     }
 
-    // MARK: life
+    // MARK: lifecycle
 
-    /// Starts the process, unless it runs.
     func start() {
         guard vote == nil else { return }
         number += 1
@@ -98,7 +97,7 @@ final class MigrationAgent {
         schedule(after: random.within(UInt64.milliseconds(20)...UInt64.milliseconds(80)))
     }
 
-    /// Changes the vote, and writes down what it promises by that; nil if that fails, which ends the process.
+    /// Mutates `vote` and persists its state; returns nil if the process is down or crashes on a failed write.
     func change<Result>(_ body: (inout MigrationVote) -> Result) -> Result? {
         guard var vote, let files else { return nil }
         let before = vote.state
@@ -115,7 +114,7 @@ final class MigrationAgent {
         }
     }
 
-    // MARK: questions
+    // MARK: requests
 
     private func sendRequest(_ other: SimulatedNode) {
         guard let request = change({ $0.nextRequest(at: tick) }) ?? nil else { return }
@@ -132,7 +131,7 @@ final class MigrationAgent {
         }
     }
 
-    /// Brings something to another machine, if the network lets it through.
+    /// Runs `arrive` after the network latency, unless the message is blocked or lost.
     private func transmit(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard world.network.isOpen(from: from, to: to),
             !random.chance(perMillion: world.network.settings.losses)
@@ -140,7 +139,7 @@ final class MigrationAgent {
         world.schedule(after: world.network.latency(from: from, to: to), arrive)
     }
 
-    /// What this machine says; nil while its process is down, and for who is no member as far as it knows.
+    /// Handles a request; returns nil if the process is down or the sender is not a known member.
     fileprivate func respond(to request: MigrationRequest) -> MigrationResponse? {
         guard isMember(request.from) else { return nil }
         return change { $0.respond(to: request, at: tick) }
@@ -148,7 +147,7 @@ final class MigrationAgent {
 
     private func isMember(_ id: UInt64) -> Bool { etcdData.rows.contains { $0.id == id } }
 
-    /// It has become a member of a cluster that runs.
+    /// Ends the migration and restarts the machine as a member.
     func end() {
         (vote, files, directory) = (nil, nil, nil)
         number += 1
@@ -159,7 +158,7 @@ final class MigrationAgent {
 }
 
 extension SimulatedNode {
-    /// What a machine says to one that comes from etcd; nil if no process runs, or it has nothing to say.
+    /// Handles a migration request, during or after this machine's migration; nil if there is no response.
     fileprivate func migrationResponse(to request: MigrationRequest) -> MigrationResponse? {
         if let migration { return migration.respond(to: request) }
         guard let process else { return nil }

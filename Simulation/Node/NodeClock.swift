@@ -1,15 +1,14 @@
-// NodeClock.swift: what one machine's monotonic clock shows: it drifts, jumps ahead now and then, or stands still.
+// NodeClock.swift: one machine's monotonic clock, which can drift, jump forward or freeze.
 // Belongs here: the arithmetic. Never here: when a clock jumps (Faults/).
-// Invariant: it never goes back, as CLOCK_MONOTONIC never does.
+// Invariant: like CLOCK_MONOTONIC, the clock never goes backward.
 
 @testable import Member
 
-/// A machine's clock.
 struct NodeClock {
-    /// Millionths by which it is too fast, or too slow if negative.
+    /// Positive if the clock runs fast, negative if it runs slow.
     private let driftPerMillion: Int64
     private var base: UInt64
-    /// When it showed `base`; ahead of the present while it stands still.
+    /// The moment at which the clock read `base`; in the future while the clock is frozen.
     private var since = Moment.zero
 
     init(startMicroseconds: UInt64, driftPerMillion: Int64) {
@@ -17,17 +16,15 @@ struct NodeClock {
         self.driftPerMillion = driftPerMillion
     }
 
-    /// Whether it is too fast or too slow.
     var drifts: Bool { driftPerMillion != 0 }
 
-    /// What the clock shows at a moment.
     func tick(at moment: Moment) -> Tick {
         let passed = Int64(moment.since(since))
         let shown = passed + passed * driftPerMillion / 1_000_000
         return Tick(milliseconds: (base + UInt64(max(0, shown))) / 1000)
     }
 
-    /// The first moment at which the clock shows a time, or `now` if it does already.
+    /// The first moment at which the clock reads `tick`, or `now` if that has passed.
     func moment(of tick: Tick, now: Moment) -> Moment {
         let wanted = tick.milliseconds * 1000
         guard wanted > base else { return now }
@@ -38,19 +35,18 @@ struct NodeClock {
         return max(now, moment)
     }
 
-    /// Moves the clock ahead.
     mutating func jump(microseconds: UInt64, at moment: Moment) {
         advance(to: moment)
         base += microseconds
     }
 
-    /// Stops the clock for a while; what is asked of it then it shows later.
+    /// Stops the clock for a duration; it then continues from the same reading.
     mutating func freeze(microseconds: UInt64, at moment: Moment) {
         advance(to: moment)
         since = max(since, moment.after(microseconds: microseconds))
     }
 
-    /// Lets the clock go on.
+    /// Ends a freeze early.
     mutating func thaw(at moment: Moment) { since = min(since, moment) }
 
     private mutating func advance(to moment: Moment) {

@@ -1,5 +1,5 @@
-// ProcessOutput.swift: what a replica says during a turn, handed to the network and the event loops after it.
-// Belongs here: collecting, the codec of peers. Never here: delays and losses (Network/), deciding.
+// ProcessOutput.swift: buffers a replica's output during a turn, then passes it to the network and event loops.
+// Belongs here: buffering, handling replica events. Never here: delays and losses (Network/), server logic.
 // Source: Server/Loops/LoopDispatcher.swift and PeerNetwork.swift.
 
 import Raft
@@ -23,7 +23,7 @@ final class ProcessOutput: ReplicaOutput {
     }
 
     func post(_ message: LoopMessage, to loop: Int) {
-        // One that has taken all its events is sent to the history for other reasons.
+        // Count only skips due to a backlog; a loop without one gets `.skipped` for other reasons.
         if case .skipped = message, eventBytesWaiting(on: loop) > 0 {
             process?.world.marks.reach(.loopPassedOver)
         }
@@ -67,7 +67,7 @@ final class ProcessOutput: ReplicaOutput {
 
     func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
         #if SIMULATION
-            // That mistake shows in snapshots, which are rare where damaged pages are mended one by one.
+            // That bug affects only full snapshots, which are rare with page-level repair, so force one.
             if StorageBug.planted == .snapshotNotProved {
                 return process?.fetchSnapshot(from: member, corruption: .everything) ?? false
             }
@@ -75,7 +75,7 @@ final class ProcessOutput: ReplicaOutput {
         return process?.fetchSnapshot(from: member, corruption: corruption) ?? false
     }
 
-    /// Notes when a member that runs on no longer leads: its election is noted anyway.
+    /// Traces when a running member loses leadership; `report` traces elections.
     private func trackLeadership(of process: MemberProcess, _ event: ReplicaEvent) {
         switch event {
         case .becameLeader: isLeading = true
@@ -147,7 +147,7 @@ final class ProcessOutput: ReplicaOutput {
             .joined(separator: ", ")
     }
 
-    /// A member stops for an error, or finds its data damaged, only where the disk was at fault.
+    /// Fails the run if a member reports a fatal error or corruption although its disk never had a fault.
     private func checkDisk(of node: SimulatedNode, after event: ReplicaEvent) {
         switch event {
         case .stopped, .corrupt, .logCorrupt: break
@@ -164,13 +164,13 @@ final class ProcessOutput: ReplicaOutput {
         return traffic.count - 1
     }
 
-    /// Hands everything over, to the members first.
+    /// Sends the buffered output, first to peers and then to event loops.
     func flush() {
         guard let process else { return }
         let world = process.world
         let network: Network = world.network
         for slot in traffic.indices where !traffic[slot].isEmpty {
-            // Taken out: the lists keep their space, and nothing is copied.
+            // Swap the buffers out, to keep their capacity and avoid copies.
             var part = PeerTraffic(member: traffic[slot].member)
             swap(&part, &traffic[slot])
             for message in part.messages where world.now >= dropsMessagesUntil ?? world.now {
@@ -195,7 +195,7 @@ final class ProcessOutput: ReplicaOutput {
             if traffic[slot].isEmpty { swap(&part, &traffic[slot]) }
         }
         for loop in posted.indices where !posted[loop].isEmpty {
-            // The loop keeps the list.
+            // The loop retains this array, so it cannot be reused.
             var messages: [LoopMessage] = []
             swap(&messages, &posted[loop])
             process.loops[loop].receive(messages)

@@ -1,63 +1,59 @@
-// SimulatedNode.swift: one machine: its disk, its clock, and the process that runs on it, if one does.
+// SimulatedNode.swift: one simulated machine with its disk, clock and running process.
 // Belongs here: what outlives a process. Never here: the process (MemberProcess.swift), faults (Faults/).
 
 import Storage
 
 @testable import Member
 
-/// A machine of the world.
 final class SimulatedNode {
-    /// Which machine it is, from 0.
+    /// The index in `World.nodes`.
     let machine: Int
     let disk: SimulatedDisk
     var clock: NodeClock
-    /// Who it is in the cluster.
     var identity: Identity
-    /// The members of the new cluster, on those that found it.
+    /// The cluster's initial members; empty on a machine that joined later.
     var initialMembers: [MemberRow]
-    /// Whom a joining member was told of.
+    /// The members that this machine was told about when it joined.
     var peers: [MemberRow]
-    /// The process; nil while it is down.
+    /// The member process; nil while it is down.
     var process: MemberProcess?
-    /// What runs here in its place as long as the data is still etcd's.
+    /// Runs instead of `process` until the etcd data has been migrated.
     var migration: MigrationAgent?
-    /// The same as long as it looks for a cluster, and how many such processes there were.
+    /// Runs instead of `process` while the machine searches for a cluster; `searchCount` counts its starts.
     var searchAgent: ClusterSearchAgent?
     var searchCount = 0
-    /// The process does nothing before this.
     var pausedUntil = Moment.zero
-    /// What each turn of the process takes more than usual.
+    /// Extra latency for each turn of the process.
     var turnMicroseconds: UInt64 = 0
-    /// What came to the machine while the process was paused, in that order.
+    /// Events that arrived while the process was paused, in arrival order.
     var parked: [() -> Void] = []
-    /// Processes that ran here.
     var starts = 0
-    /// The member was removed from the cluster, or lost its disk: it never runs again as what it was.
+    /// Whether the member was removed or lost its disk, and never runs again under this identity.
     ///
-    /// Where members organise themselves, the machine is not among those that are to run.
+    /// With automatic membership, it means that the machine is outside the desired cluster size.
     var isRetired = false
-    /// Its disk was lost, and the others have not given it a new identity yet.
+    /// Whether the disk was lost and the cluster has not yet assigned a new identity.
     var isWiped = false
-    /// It has asked them for one, and starts once it has it.
+    /// Whether the machine has requested a new identity, and starts once it arrives.
     var awaitsIdentity = false
-    /// A process left the database file in the midst of a checkpoint, or one did that was starting, perhaps of
-    /// a snapshot's installation; no checkpoint has been completed since.
+    /// Whether a checkpoint or a startup (which may install a snapshot) was interrupted since the last full checkpoint.
     var isFileTorn = false
-    /// It is at another address than the table of members has.
+    /// Whether the machine's address differs from its address in the member table.
     var isRelocated = false
-    /// It is elsewhere, and its process checks that URL against its table, as a real one does.
+    /// Whether the process checks its relocated URL against its own member table, as a real process does.
     ///
-    /// Without this a machine that is elsewhere stands for a member whose update its own table has, and no other.
+    /// If false, a relocated machine models a member whose URL update has reached only its own table.
     var isClone = false
-    /// Whether each start surveys its files, as a real one does; otherwise only a superseded machine's does.
+    /// Whether every start inspects the data files, as in production; otherwise only a superseded machine does so.
     var inspectsFiles = false
-    /// Why its last start was refused; nil if it was not.
+    /// Why the last start was refused; nil if it succeeded.
     var refusal: StartRefusal?
-    /// How often its processes have reported a log that went backwards.
+    /// The number of `logWentBackwards` events that this machine's processes have reported.
     var regressionsSeen = 0
-    /// Its disk shows that it took part in the cluster; a founder whose does not waits at its start to be confirmed.
+    /// Whether the disk shows participation in the cluster; if not, an initial member waits for its peers'
+    /// confirmation.
     var hasParticipated = false
-    /// The process is held back: nobody starts it again on its own.
+    /// Whether automatic restarts are disabled.
     var isHeldDown = false
 
     init(
@@ -72,42 +68,40 @@ final class SimulatedNode {
         self.peers = peers
     }
 
-    /// The process with a number, if that is the one that runs.
+    /// The running process, if it has this number.
     func running(_ number: Int) -> MemberProcess? {
         guard let process, process.number == number else { return nil }
         return process
     }
 
-    /// Whether its directory has the marker on which a start is refused (StartDecision.swift).
+    /// Whether the data directory has the marker file that prevents startup (StartDecision.swift).
     var isSuperseded: Bool { !disk.files { $0.hasSuffix("/SUPERSEDED") }.isEmpty }
 
-    /// Whether a process would run, were there one.
+    /// Whether the machine is not paused, even if it has no process.
     func isRunning(at now: Moment) -> Bool { pausedUntil <= now }
 
-    /// Whether a process runs and is not paused.
+    /// Whether the machine has a process and is not paused.
     func isAwake(at now: Moment) -> Bool { process != nil && isRunning(at: now) }
 
-    /// Whether a member may refuse to start for damage to these files.
+    /// Whether corruption of these files justifies a refusal to start.
     ///
-    /// A bad page is mended by the others. Only beneath a torn checkpoint nobody can tell it from the tear.
+    /// Corrupt database pages are repaired from peers, unless a torn checkpoint makes them look like torn writes.
     func mayRefuseToStart(_ corruptFiles: [String]) -> Bool {
         corruptFiles.contains { !$0.hasSuffix("/db") } || isFileTorn && !corruptFiles.isEmpty
     }
 
-    /// As traces show it.
     var name: String { "n\(machine)" }
-    /// What the others call its member: as a pod's where members organise themselves (MembershipOperator.swift).
+    /// The member's name; a pod name with automatic membership (MembershipOperator.swift).
     lazy var memberName = name
 
-    /// Where a machine of a place listens.
     static func peerURL(_ machine: Int) -> String { "http://127.0.0.1:\(2380 + machine)" }
 
-    /// Where it listens now, as it says itself when it connects to others.
+    /// The current peer URL, which the machine advertises in handshakes.
     var peerURL: String {
         isRelocated ? "http://127.0.0.1:\(3380 + machine)" : Self.peerURL(machine)
     }
 
-    /// The place of the machine that a member's URL leads to.
+    /// The index of the machine that a peer URL points to.
     static func machine(ofURL url: String) -> Int? {
         guard let colon = url.lastIndex(of: ":"), let port = Int(url[url.index(after: colon)...])
         else { return nil }

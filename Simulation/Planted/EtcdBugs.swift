@@ -1,23 +1,23 @@
-// EtcdBugs.swift: real mistakes of etcd, and which planted bugs stand for them.
-// Belongs here: what went wrong there, and why it can't here where it can't. Never here: the bugs (PlantedBugs.swift).
+// EtcdBugs.swift: real etcd bugs, and the planted bugs that model them.
+// Belongs here: each bug's summary, or why Martlet cannot have it. Never here: the planted bugs (PlantedBugs.swift).
 // Source: the track record in tests/robustness of etcd-io/etcd, and the issues that it names.
 
-/// A mistake that etcd had, and that its robustness tests list.
+/// An etcd bug listed by etcd's robustness tests.
 public struct EtcdBug: Sendable {
-    /// The number of its issue, or of the change that mended it.
+    /// The number of the issue, or of the pull request that fixed it.
     public let issue: Int
     /// What went wrong.
     public let summary: String
-    /// The planted bugs that stand for it, by name; none where it can't exist here.
+    /// The names of the planted bugs that model it; empty if Martlet cannot have this bug.
     public let bugs: [String]
-    /// Why it can't; empty where it can.
+    /// Why Martlet cannot have this bug; empty if it can.
     public let reason: String
 
     private init(_ issue: Int, _ summary: String, _ bugs: [String], reason: String = "") {
         (self.issue, self.summary, self.bugs, self.reason) = (issue, summary, bugs, reason)
     }
 
-    /// All of them, oldest first.
+    /// All listed bugs, oldest first.
     public static let all = [
         EtcdBug(
             13766, "a crash under load leaves a member that skips entries", ["redoSkipsEntry"]),

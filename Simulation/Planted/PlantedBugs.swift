@@ -1,5 +1,5 @@
-// PlantedBugs.swift: every mistake that can be planted, by name, with what it is.
-// Belongs here: the list of all modules. Never here: the mistakes, which stand where they are planted.
+// PlantedBugs.swift: the name and description of every planted bug.
+// Belongs here: the list for all modules. Never here: the faulty code, which is in the module that it affects.
 
 #if SIMULATION
     import Raft
@@ -8,16 +8,16 @@
     @testable import Etcd
 #endif
 
-/// A mistake that simulation builds can switch on; other builds have none.
+/// A deliberate bug that only simulation builds can enable.
 public struct PlantedBug: Sendable {
     /// The name, as `--plant` takes it.
     public let name: String
     /// What goes wrong.
     public let summary: String
-    /// The scenarios in which it can show soonest; empty for any.
+    /// The scenarios that expose the bug fastest; empty if any scenario does.
     public let scenarios: [String]
 
-    /// Every mistake there is.
+    /// All planted bugs; empty outside simulation builds.
     public static var all: [PlantedBug] {
         #if SIMULATION
             return summaries.map { item in
@@ -29,7 +29,7 @@ public struct PlantedBug: Sendable {
         #endif
     }
 
-    /// Plants a mistake, or none, for the worlds that begin from now on.
+    /// Enables a bug for worlds started from now on; nil disables all bugs.
     public static func plant(_ bug: PlantedBug?) {
         #if SIMULATION
             let name = bug?.name ?? ""
@@ -85,7 +85,7 @@ public struct PlantedBug: Sendable {
                 ],
                 ["lease"]
             ),
-            // Where proving leadership takes long.
+            // Needs a scenario in which confirming leadership is slow.
             (["leaseAnsweredLate"], ["network"]),
             (["compactionEatsPrevious"], ["compaction"]),
             (["compactionCutShort"], ["ahead", "compaction"]),
@@ -95,7 +95,7 @@ public struct PlantedBug: Sendable {
             (["cacheOvergrows"], ["single", "corruption"]),
             (["startNeedsSpace", "deletionNeedsSpace"], ["disk"]),
             (["skipUntold", "congestedWatchEnds"], ["watch"]),
-            // Where members are cut off for many election timeouts.
+            // Needs a scenario in which partitions last many election timeouts.
             (["leaderlessWatchStays"], ["slow", "watch"]),
             (["standsLate", "hintIgnored", "parentNotSynced"], ["kv"]),
             (

@@ -1,21 +1,20 @@
-// Minimizer.swift: leaves out of a failing run whatever the failure does not need.
-// Belongs here: the search. Never here: what can be left out (RunChange.swift).
-// Source: delta debugging (Zeller, Hildebrandt 2002): all, halves, ever smaller parts, then one by one.
+// Minimizer.swift: removes from a failing run everything that the failure does not need.
+// Belongs here: the search. Never here: what can be removed (RunChange.swift).
+// Source: delta debugging (Zeller, Hildebrandt 2002): remove everything, then halves, down to single items.
 //
-// Faults come as before when others are left out (FaultPlan.swift). Operations do not: all clients share one stream of
-// chance. But what happened before the first one that is left out stays as it was, so parts are tried from the end.
+// Removing a fault leaves the other faults unchanged (FaultPlan.swift). Removing an operation changes all later ones,
+// because clients share one PRNG. Earlier operations are unaffected, so the search removes from the end first.
 
-/// Makes failing runs smaller.
+/// Shrinks failing runs.
 public enum Minimizer {
-    /// Runs that are tried at most, beside the first one: some seconds, or a minute if few of them fail.
+    /// The default limit on runs after the first; takes seconds, or about a minute if few of them fail.
     public static let runsMax = 200
 
-    /// The smallest change found under which the seed still breaks the same rule.
+    /// Returns the smallest variant found in which the seed still violates the same rule.
     ///
     /// - Parameters:
-    ///   - runsMax: runs that are tried at most.
-    ///   - prepare: the same as for `SimulationRun.world`. It gets each world that is tried, and makes its clients
-    ///     anew for each.
+    ///   - runsMax: the maximum number of variants to try.
+    ///   - prepare: as for `SimulationRun.world`; called for each world, and must create new clients each time.
     public static func minimize(
         _ scenario: Scenario, seed: UInt64, runsMax: Int = Minimizer.runsMax,
         prepare: @escaping (World) -> Void = { _ in }
@@ -47,9 +46,9 @@ public enum Minimizer {
         let prepare: (World) -> Void
         var runsLeft: Int
         var best = RunChange()
-        /// Faults that happened in the best run.
+        /// The faults injected in the best run so far.
         var faults: [FaultOccurrence] = []
-        /// Operations that clients began in it.
+        /// The number of client operations started in the best run so far.
         var operations = 0
         var tried = [RunChange()]
 
@@ -58,7 +57,7 @@ public enum Minimizer {
             operations = world.clients.startedCount
         }
 
-        /// Keeps a change if the failure stays.
+        /// Tries an edit and keeps it if the run still violates the same rule.
         @discardableResult
         mutating func attempt(_ edit: (inout RunChange) -> Void) -> Bool {
             var changed = best
@@ -74,7 +73,7 @@ public enum Minimizer {
             return true
         }
 
-        /// Lets faults happen for a shorter time.
+        /// Shortens the fault phase by binary search.
         mutating func shorten(from milliseconds: UInt64) {
             guard attempt({ $0.safetyMilliseconds = milliseconds }) else { return }
             var shortest = milliseconds
@@ -86,7 +85,7 @@ public enum Minimizer {
             }
         }
 
-        /// Leaves out of a list what the failure does not need; `edit` lets a change keep some of it.
+        /// Removes the items that the failure does not need; `edit` restricts a `RunChange` to the given items.
         mutating func reduce<Item>(
             _ items: [Item], _ edit: (inout RunChange, [Item]) -> Void
         ) {
@@ -101,7 +100,7 @@ public enum Minimizer {
                     if attempt({ edit(&$0, fewer) }) { kept = fewer }
                     end = start
                 }
-                // One by one again, as long as that helps.
+                // At size 1, repeat until a pass removes nothing.
                 if size > 1 || kept.count == before { size /= 2 }
             }
         }

@@ -1,12 +1,12 @@
-// Picture.swift: the timeline of a simulated world.
-// Belongs here: what of a world is drawn. Never here: shapes (TimelinePage.swift), recording (Trace.swift).
+// Picture.swift: the HTML timeline of a simulated world.
+// Belongs here: selecting what to draw. Never here: rendering (TimelinePage.swift), recording (Trace.swift).
 
 // `Moment` and `ScenarioError` are part of this module's public API.
 @_exported public import SimulationShared
 
-/// Draws runs.
+/// Renders runs as HTML timelines.
 public enum Picture {
-    /// The picture of a world whose trace was kept.
+    /// Returns the timeline of a world that ran with `keepsLines`.
     public static func html(of world: World) -> String {
         let verdict = world.failure.map { "\($0.rule): \($0.text)" }
         var timeline = TimelinePage(
@@ -29,6 +29,6 @@ public enum Picture {
 }
 
 extension World {
-    /// The kept trace, one line for each event.
+    /// The recorded trace, one line per event.
     public var traceText: String { trace.lines.map { $0.line + "\n" }.joined() }
 }

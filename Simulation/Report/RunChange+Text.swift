@@ -1,27 +1,25 @@
-// RunChange+Text.swift: what is left of a run as a text that `--only` takes back, and for people.
-// Belongs here: the format. Never here: what a part does (RunChange.swift).
+// RunChange+Text.swift: the `--only` syntax of a `RunChange`, and a readable summary.
+// Belongs here: the format. Never here: the effect of each part (RunChange.swift).
 //
-//   faults=isolate,power:2,power:5-7   each `isolate`, and `power` the 2nd, 5th, 6th and 7th time; all others not
-//   operations=3,17-20                 what clients ask, by the order in which they do, from 0
-//   workloads=0,2                      by their place in the scenario, from 0
-//   clients=1                          of each workload at most
-//   ms=1200                            how long faults happen
-//   calm                               single messages all arrive in order, and there is no chance inside the code
+//   faults=isolate,power:2,power:5-7   keep every `isolate` and the 2nd and 5th to 7th `power`; omit other faults
+//   operations=3,17-20                 client operations to keep, numbered from 0 in start order
+//   workloads=0,2                      workloads to keep, by index in the scenario
+//   clients=1                          maximum number of clients per workload
+//   ms=1200                            length of the fault phase
+//   calm                               no random message faults and no buggify points
 //
-// Parts are separated by `;`, spaces do not matter, and a part that is missing leaves nothing out. `none` is an empty
-// list.
+// Parts are separated by `;`, and spaces are ignored. A missing part keeps everything. `none` is an empty list.
 
-/// What is wrong with the text of a change, or with it for a scenario.
+/// A syntax error in a `RunChange`, or a mismatch with its scenario.
 public struct RunChangeError: Error, Equatable, CustomStringConvertible {
-    /// The complaint.
+    /// The error message.
     public let description: String
 }
 
 extension RunChange {
-    /// The greatest number that a text may have.
     private static let numberMax = 1_000_000_000
 
-    /// The text that `init(_:)` takes back.
+    /// The text form, which `init(_:)` parses.
     public var description: String {
         var parts: [String] = []
         if let faults { parts.append("faults=" + Self.list(faults.map(\.text))) }
@@ -37,7 +35,7 @@ extension RunChange {
         items.isEmpty ? "none" : items.joined(separator: ",")
     }
 
-    /// What is left, for people.
+    /// A readable summary of what the run keeps.
     public func summary(of scenario: Scenario) -> String {
         var parts: [String] = []
         if let faults {
@@ -59,7 +57,7 @@ extension RunChange {
         return parts.isEmpty ? "everything" : parts.joined(separator: "; ")
     }
 
-    /// Complains of what a scenario does not have.
+    /// Throws if the change names a fault or workload that the scenario lacks.
     public func check(_ scenario: Scenario) throws(RunChangeError) {
         for choice in faults ?? [] {
             guard !scenario.rules.contains(where: { $0.keyword == choice.keyword }) else { continue }
@@ -72,9 +70,9 @@ extension RunChange {
         }
     }
 
-    // MARK: reading
+    // MARK: parsing
 
-    /// Reads what `description` writes.
+    /// Parses the format of `description`.
     public init(_ text: String) throws(RunChangeError) {
         self.init()
         let plain = text.filter { $0 != " " }
@@ -134,7 +132,7 @@ extension RunChange {
         return positions
     }
 
-    /// `3`, or `17-20`.
+    /// Parses `3` or `17-20`.
     private static func range(
         _ text: Substring, from minimum: Int
     ) throws(RunChangeError) -> ClosedRange<Int> {

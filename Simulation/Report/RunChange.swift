@@ -1,32 +1,32 @@
-// RunChange.swift: what is left out of a seed's run, to see whether it still fails.
-// Belongs here: the parts that can go. Elsewhere: RunChange+Text.swift (as a flag takes it), Minimizer.swift (which
-// go). Never here: drawing (Swarm.swift).
+// RunChange.swift: the parts to omit from a seed's run, to test whether it still fails.
+// Belongs here: the removable parts. Elsewhere: the text format (RunChange+Text.swift), the search (Minimizer.swift).
+// Never here: drawing random settings (Swarm.swift).
 
-/// Faults of one word that still happen.
+/// The occurrences of one fault keyword to keep.
 struct FaultChoice: Equatable {
     let keyword: FaultKeyword
-    /// Which of them, by `FaultOccurrence.number`; nil for each.
+    /// A range of `FaultOccurrence.number`; nil for all occurrences.
     var numbers: ClosedRange<Int>?
 }
 
-/// A run with parts left out.
+/// Selects the parts of a run to keep.
 public struct RunChange: Equatable, CustomStringConvertible {
-    /// Faults that still happen; nil for all.
+    /// The faults to keep; nil for all.
     var faults: [FaultChoice]?
-    /// Operations that clients still send, by the order in which they begin them, from 0; nil for all.
+    /// The client operations to keep, numbered from 0 in start order; nil for all.
     ///
-    /// While nothing is left out these are the numbers that traces name, until the faults are over.
+    /// If nothing is omitted, these match the numbers in the trace until the fault phase ends.
     var operations: [ClosedRange<Int>]?
-    /// Workloads that stay, by their place in the scenario; nil for all.
+    /// The workloads to keep, by index in the scenario; nil for all.
     var workloads: [Int]?
-    /// Clients of each workload at most.
+    /// The maximum number of clients per workload.
     var clientsMax: UInt64?
-    /// How long the first phase lasts; nil for as long as was drawn.
+    /// The length of the fault phase; nil keeps the length that the seed drew.
     var safetyMilliseconds: UInt64?
-    /// No loss, repetition, reordering or reset of single messages, and no chance inside the code.
+    /// Disables random message loss, duplication, reordering, connection resets and buggify points.
     var hasCalmNetwork = false
 
-    /// Nothing left out.
+    /// Creates a change that keeps everything.
     public init() {}
 
     func keeps(_ fault: FaultOccurrence) -> Bool {
@@ -41,7 +41,6 @@ public struct RunChange: Equatable, CustomStringConvertible {
         return operations.contains { $0.contains(number) }
     }
 
-    /// Leaves out all other faults.
     mutating func keepOnly(_ kept: [FaultOccurrence]) {
         var choices: [FaultChoice] = []
         for keyword in FaultKeyword.allCases {
@@ -51,10 +50,10 @@ public struct RunChange: Equatable, CustomStringConvertible {
         faults = choices
     }
 
-    /// Leaves out all other operations; the numbers ascend.
+    /// `numbers` must be in ascending order.
     mutating func keepOnly(operations numbers: [Int]) { operations = Self.ranges(numbers) }
 
-    /// Ascending numbers, those together that follow each other.
+    /// Merges consecutive ascending numbers into ranges.
     private static func ranges(_ numbers: [Int]) -> [ClosedRange<Int>] {
         var ranges: [ClosedRange<Int>] = []
         for number in numbers {
@@ -67,7 +66,7 @@ public struct RunChange: Equatable, CustomStringConvertible {
         return ranges
     }
 
-    /// Leaves out what the setup decides; the world asks for faults and operations as they come.
+    /// Applies the parts that affect the setup; the world filters faults and operations as they occur.
     func apply(to setup: inout WorldSetup) {
         if let workloads {
             let all = setup.workloads

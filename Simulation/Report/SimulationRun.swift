@@ -1,33 +1,33 @@
-// SimulationRun.swift: one seed of one scenario, run to its end.
-// Belongs here: the entry for harnesses. Never here: batches and files (Run/).
+// SimulationRun.swift: runs one seed of one scenario to completion.
+// Belongs here: the entry point for harnesses. Never here: seed sweeps and output files (Run/).
 
-/// What came out of a seed.
+/// The result of running one seed.
 public struct RunResult {
     /// The seed.
     public let seed: UInt64
-    /// The rule that was broken; nil if all held.
+    /// The violation; nil if the run passed.
     public let failure: Failure?
-    /// The hash of all events: equal for equal runs.
+    /// The hash of all events, equal for identical runs.
     public let traceHash: UInt64
-    /// Events that happened.
+    /// The number of events executed.
     public let steps: UInt64
-    /// Virtual time that passed, in microseconds.
+    /// The elapsed virtual time.
     public let microseconds: UInt64
-    /// Operations of clients: begun, and answered.
+    /// The numbers of client operations started and completed.
     public let operations: (begun: Int, answered: Int)
-    /// The newest committed entry.
+    /// The index of the newest committed entry.
     public let entries: UInt64
 }
 
 /// Runs seeds.
 public enum SimulationRun {
-    /// Runs one seed and returns its world for a closer look.
+    /// Runs one seed and returns its world for inspection.
     ///
     /// - Parameters:
-    ///   - change: what is left out of the run.
-    ///   - keepsLines: keep the trace as text, too; slow.
-    ///   - prepare: adds clients and checks to the world before it begins.
-    ///   - onLine: told each line of the trace as it comes.
+    ///   - change: the parts of the run to keep.
+    ///   - keepsLines: also records the trace as text, which is slow.
+    ///   - prepare: adds clients and checks to the world before it runs.
+    ///   - onLine: called with each trace line as it is produced.
     public static func world(
         _ scenario: Scenario, seed: UInt64, change: RunChange = RunChange(),
         keepsLines: Bool = false, prepare: (World) -> Void = { _ in },
@@ -44,7 +44,7 @@ public enum SimulationRun {
 }
 
 extension World {
-    /// What came out of it.
+    /// The result of this world's run.
     public var result: RunResult {
         RunResult(
             seed: setup.seed, failure: failure, traceHash: trace.hash, steps: steps,

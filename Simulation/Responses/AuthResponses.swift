@@ -1,10 +1,9 @@
-// AuthResponses.swift: the answers of the Auth service, read as a client reads them.
-// Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
+// AuthResponses.swift: client-side decoding of the Auth service's responses.
+// Belongs here: decoded message types. Never here: their expected contents (the simulator's checkers, tests).
 // Source: etcd rpc.proto.
 
 package import Etcd
 
-/// AuthenticateResponse.
 package struct DecodedAuthenticateResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var token = ""

@@ -1,11 +1,9 @@
-// KVResponses.swift: the answers of the KV service, read as a client reads them.
-// Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
-// Source: etcd rpc.proto and kv.proto; the server itself never reads answers. What a proto3 message may
-// lack is optional where that tells answers apart.
+// KVResponses.swift: client-side decoding of the KV service's responses.
+// Belongs here: decoded message types. Never here: their expected contents (the simulator's checkers, tests).
+// Source: etcd rpc.proto and kv.proto. A field is optional where checks must distinguish absent from empty.
 
 package import Etcd
 
-/// ResponseHeader.
 package struct DecodedHeader: WireDecodable {
     package var value = ResponseHeader.empty
 
@@ -24,17 +22,16 @@ package struct DecodedHeader: WireDecodable {
     }
 }
 
-/// An answer with a header.
 package protocol DecodedResponse: WireDecodable {
     var header: DecodedHeader? { get }
 }
 
 extension DecodedResponse {
-    /// The store's revision that the header names; 0 without one.
+    /// The store revision in the header; 0 if there is no header.
     package var revision: Int64 { header?.value.revision ?? 0 }
 }
 
-/// An answer of which only the header counts: CompactionResponse, LeaseRevokeResponse.
+/// A response of which only the header is decoded: CompactionResponse or LeaseRevokeResponse.
 package struct DecodedHeaderOnlyResponse: DecodedResponse {
     package var header: DecodedHeader?
 
@@ -50,7 +47,6 @@ package struct DecodedHeaderOnlyResponse: DecodedResponse {
     }
 }
 
-/// RangeResponse.
 package struct DecodedRangeResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var kvs: [WireKeyValue] = []
@@ -72,7 +68,6 @@ package struct DecodedRangeResponse: DecodedResponse {
     }
 }
 
-/// PutResponse.
 package struct DecodedPutResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var prevKV: WireKeyValue?
@@ -90,7 +85,6 @@ package struct DecodedPutResponse: DecodedResponse {
     }
 }
 
-/// DeleteRangeResponse.
 package struct DecodedDeleteRangeResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var deleted: Int64 = 0
@@ -110,7 +104,6 @@ package struct DecodedDeleteRangeResponse: DecodedResponse {
     }
 }
 
-/// TxnResponse.
 package struct DecodedTxnResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var succeeded = false
@@ -130,7 +123,6 @@ package struct DecodedTxnResponse: DecodedResponse {
     }
 }
 
-/// ResponseOp.
 package enum DecodedResponseOp: WireDecodable {
     case none
     case range(DecodedRangeResponse)
@@ -154,7 +146,7 @@ package enum DecodedResponseOp: WireDecodable {
 }
 
 extension ProtoReader {
-    /// Reads a message field that may be absent; one that comes twice is merged, as proto3 has it.
+    /// Reads an optional message field; repeated occurrences are merged, as proto3 specifies.
     package mutating func message<Message: WireDecodable>(
         _ field: FieldTag, intoOptional message: inout Message?
     ) throws(WireError) {
@@ -163,7 +155,7 @@ extension ProtoReader {
         message = value
     }
 
-    /// Reads a message field as a value of its own.
+    /// Reads a message field into a new value, without merging.
     package mutating func fresh<Message: WireDecodable>(
         _ field: FieldTag
     ) throws(WireError) -> Message {

@@ -1,5 +1,5 @@
-// LeaseResponses.swift: the answers of the Lease service, read as a client reads them.
-// Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
+// LeaseResponses.swift: client-side decoding of the Lease service's responses.
+// Belongs here: decoded message types. Never here: their expected contents (the simulator's checkers, tests).
 // Source: etcd rpc.proto.
 
 package import Etcd
@@ -24,7 +24,6 @@ package struct DecodedLeaseResponse: DecodedResponse {
     }
 }
 
-/// LeaseTimeToLiveResponse.
 package struct DecodedTimeToLiveResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var ttl: Int64 = 0

@@ -1,10 +1,9 @@
-// MaintenanceResponses.swift: the answers of the Maintenance service, read as a client reads them.
-// Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
+// MaintenanceResponses.swift: client-side decoding of the Maintenance service's responses.
+// Belongs here: decoded message types. Never here: their expected contents (the simulator's checkers, tests).
 // Source: etcd rpc.proto, SnapshotResponse.
 
 package import Etcd
 
-/// SnapshotResponse.
 package struct DecodedSnapshotResponse: WireDecodable {
     package var blob = Bytes()
 

@@ -1,10 +1,10 @@
-// WatchResponses.swift: the answers of the Watch service, read as a client reads them.
-// Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
+// WatchResponses.swift: client-side decoding of the Watch service's responses.
+// Belongs here: decoded message types. Never here: their expected contents (the simulator's checkers, tests).
 // Source: etcd rpc.proto, WatchResponse; kv.proto, Event.
 
 package import Etcd
 
-/// mvccpb.Event.
+/// A decoded `mvccpb.Event`.
 package struct DecodedEvent: WireDecodable {
     package var type: Int32 = 0
     package var kv: WireKeyValue?
@@ -24,7 +24,6 @@ package struct DecodedEvent: WireDecodable {
     }
 }
 
-/// WatchResponse.
 package struct DecodedWatchResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var watchID: Int64 = 0

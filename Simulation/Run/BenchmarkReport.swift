@@ -1,16 +1,15 @@
 // BenchmarkReport.swift: measures the simulator's speed and prints it as a table.
-// Belongs here: the time each load takes, its memory. Never here: the loads (library Simulation).
+// Belongs here: measuring time and memory. Never here: the benchmark workloads (library Simulation).
 
 import Lab
 import Simulation
 
-/// Prints the figures.
 enum BenchmarkReport {
     private static let serverSeeds: UInt64 = 10
     private static let idleSeconds: UInt64 = 500_000
     private static let checkedOperations = 1_000_000
 
-    /// Prints the table; false if a load broke a rule.
+    /// Runs the benchmarks and prints the table; returns false if a benchmark violated an invariant.
     static func run() throws -> Bool {
         System.printLine(
             """

@@ -1,54 +1,49 @@
 // CommandLineOptions.swift: the flags of `martlet-sim`.
-// Belongs here: reading them, and writing them as a command again. Never here: acting on them (SeedSweep.swift).
+// Belongs here: parsing the flags, and formatting replay commands. Never here: acting on them (SeedSweep.swift).
 
 import Lab
 import Simulation
 
-/// What is wrong with the command line.
 struct OptionError: Error, CustomStringConvertible {
     let description: String
 }
 
-/// What was asked for.
 struct CommandLineOptions {
-    /// The one seed to run; nil for a batch of fresh ones.
+    /// The single seed to run; nil to run a batch of seeds.
     var seed: UInt64?
-    /// The first seed of a batch; nil for one by the clock.
+    /// The first seed of a batch; nil to derive it from the clock.
     var from: UInt64?
-    /// Seeds to run at most; nil for as many as fit into the time.
+    /// The maximum number of seeds; nil to run until the time limit.
     var count: Int?
-    /// Seconds that a batch may take.
+    /// The time limit of a batch.
     var seconds = 60.0
-    /// Scenario files; all of the folder if none are given.
+    /// Scenario files; empty means every scenario in `folder`.
     var scenarios: [String] = []
     var folder: String
-    /// Where the trace of a single seed and scenario goes.
+    /// The output path for the trace; requires a single seed and scenario.
     var trace: String?
-    /// Where its picture goes.
+    /// The output path for the HTML timeline; requires a single seed and scenario.
     var picture: String?
-    /// Where the files of a failing seed go; the folder is there wherever this was built as the Makefile does.
+    /// The directory for the files of a failing seed; the default is the Makefile's build directory, so it exists.
     var output = ".build-sim"
-    /// Worlds last a few seconds only.
+    /// Whether each run is shortened to a few virtual seconds.
     var isShort = false
-    /// What is left out of the seed's run.
+    /// The parts of the seed's run to omit (`--only`).
     var change = RunChange()
-    /// A failing seed does not end the batch.
+    /// Whether the batch continues after a failing seed.
     var keepsGoing = false
-    /// Each seed runs twice, and both runs have to agree.
+    /// Whether each seed runs twice, to check determinism.
     var runsTwice = false
-    /// Prints one line for each seed.
+    /// Whether one line is printed per seed.
     var isVerbose = false
-    /// A batch also says what happened how often, and what never did.
+    /// Whether fault and coverage counters are printed at the end.
     var showsCounters = false
-    /// A failing seed is reported as it is.
     var skipsMinimization = false
-    /// A failing seed leaves no files.
+    /// Whether to skip writing the trace and timeline of a failing seed.
     var writesNoFiles = false
-    /// The mistake to plant.
     var plant: PlantedBug?
-    /// Where the table of planted bugs goes.
+    /// The output path for the table of planted bugs.
     var ledger: String?
-    /// Measures the simulator's own speed.
     var wantsBenchmarks = false
     var wantsHelp = false
 
@@ -77,7 +72,7 @@ struct CommandLineOptions {
           --figures         benchmark the simulator and its checkers
         """
 
-    /// - Parameter folder: where scenarios are unless the arguments say otherwise.
+    /// - Parameter folder: the default scenario directory, which `--folder` overrides.
     init(_ arguments: [String], folder: String) throws(OptionError) {
         self.folder = folder
         var rest = arguments[...]
@@ -127,7 +122,7 @@ struct CommandLineOptions {
         for (flag, isGiven) in ofOneSeed where isGiven && seed == nil {
             throw OptionError(description: "\(flag) applies to one seed: select it with --seed")
         }
-        // Each run would write over the file of the one before.
+        // With several scenarios, each run would overwrite the previous run's file.
         for (flag, file) in [("--trace", trace), ("--picture", picture)]
         where file != nil && scenarios.count != 1 {
             throw OptionError(
@@ -174,16 +169,15 @@ struct CommandLineOptions {
 }
 
 extension CommandLineOptions {
-    /// The files of all scenarios in the folder.
     var scenariosOfFolder: [String] {
         System.list(folder, ending: ".txt").map { "\(folder)/\($0)" }
     }
 
-    /// The command that makes the same worlds again: whatever changes a world is in it.
+    /// Returns the replay command, including every option that affects a run.
     ///
     /// - Parameters:
-    ///   - choice: the flags that say which seeds of which scenarios.
-    ///   - change: what is left out.
+    ///   - choice: the flags that select seeds and scenarios.
+    ///   - change: the parts of the run to omit.
     func command(_ choice: [String], leavingOut change: RunChange = RunChange()) -> String {
         var words = Array(CommandLine.arguments.prefix(1)) + choice
         if isShort { words.append("--short") }
@@ -192,11 +186,11 @@ extension CommandLineOptions {
         return words.map(Self.quoted).joined(separator: " ")
     }
 
-    /// A word as shells take it.
+    /// Quotes a word for a POSIX shell, if necessary.
     private static func quoted(_ word: String) -> String {
         let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "-_./=:,+".contains($0) }
         if isPlain, !word.isEmpty { return word }
-        // A quote ends the quoted part, stands for itself, and begins the next.
+        // Escape each single quote: close the quoted string, add a literal quote, and reopen the string.
         let inner = word.replacing("'", with: "'\\''")
         return "'\(inner)'"
     }

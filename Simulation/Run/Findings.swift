@@ -1,11 +1,11 @@
-// Findings.swift: what earlier runs here have found, so that each finding can be called new, known or gone.
-// Belongs here: the file, and comparing. Never here: running seeds (SeedSweep.swift).
-// A line each: rule, scenario file, seed, and `short` or `whole`, with tabs between. One rule in one scenario is one
-// finding, whatever the seed. The file may be deleted at any time: then all is new again.
+// Findings.swift: failures from earlier local runs, used to report each failure as new, known or gone.
+// Belongs here: the findings file and matching. Never here: running seeds (SeedSweep.swift).
+// Each line is tab-separated: rule, scenario file, seed, and `short` or `whole`. Failures of the same rule in the same
+// scenario are one finding, regardless of the seed. The file is safe to delete; every failure is then new again.
 
 import Lab
 
-/// A rule that a seed of a scenario has broken.
+/// A rule violation by one seed of a scenario.
 struct Finding: Equatable {
     let rule: String
     let scenario: String
@@ -26,7 +26,7 @@ struct Finding: Equatable {
         self.isShort = isShort
     }
 
-    /// Reads a line; nil if it is none.
+    /// Parses a line of the findings file; returns nil if it is malformed.
     init?(_ line: Substring) {
         let parts = line.split(separator: "\t", omittingEmptySubsequences: false)
         guard parts.count == 4, let seed = UInt64(parts[2]) else { return nil }
@@ -35,23 +35,22 @@ struct Finding: Equatable {
             isShort: parts[3] == Self.short)
     }
 
-    /// Whether both are the same mistake, as far as a program can tell.
+    /// Whether both findings presumably come from the same bug.
     func matches(_ other: Finding) -> Bool { rule == other.rule && scenario == other.scenario }
 
-    /// As reports show it.
     var text: String { "`\(rule)` in \(scenario), seed \(seed)" }
 }
 
-/// All findings that are not known to be gone.
+/// The findings that are not known to be fixed.
 struct Findings {
     private let path: String
     private(set) var all: [Finding] = []
 
-    /// - Parameter folder: where the file lies; there need not be any.
+    /// - Parameter folder: the directory of the findings file, which need not exist yet.
     init(in folder: String) {
         path = "\(folder)/findings.txt"
         for line in (System.contents(path) ?? "").split(separator: "\n") {
-            // A run that trapped adds its line whatever is there.
+            // A run that traps appends its line without checking for duplicates.
             guard let finding = Finding(line), !all.contains(where: finding.matches) else {
                 continue
             }
@@ -59,10 +58,10 @@ struct Findings {
         }
     }
 
-    /// What a run adds to the file that ends by a trap.
+    /// Returns the file path and the line that the signal handler appends if the run traps.
     func entry(for finding: Finding) -> (path: String, line: String) { (path, finding.line + "\n") }
 
-    /// Takes a finding; says whether it is new.
+    /// Stores a finding if it is new, and returns a report line that says whether it is new or known.
     mutating func record(_ finding: Finding) -> String {
         if let known = all.first(where: finding.matches) {
             return known.seed == finding.seed
@@ -74,14 +73,13 @@ struct Findings {
         return "new: first violation of this rule in this scenario"
     }
 
-    /// Forgets a finding that is no more.
     mutating func remove(_ finding: Finding) {
         all.removeAll { $0 == finding }
         save()
     }
 
     private func save() {
-        // Without it the next run takes for new what is not: no reason to end this one.
+        // A failed write is not fatal: the next run merely reports known findings as new.
         _ = System.didWrite(all.map { $0.line + "\n" }.joined(), toFile: path)
     }
 }

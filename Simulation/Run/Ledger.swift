@@ -1,27 +1,24 @@
 // Ledger.swift: which planted bugs are found, and after how many seeds.
 // Belongs here: running a batch for each bug, the table. Never here: the bugs (library Simulation).
-// Each bug has a process of its own, for some are found by a precondition that ends the process.
+// Each search runs in a child process, because some bugs are detected by a precondition failure.
 
 import Glibc
 import Lab
 import Simulation
 
-/// One line of the ledger.
 private struct LedgerLine {
     let bug: PlantedBug
-    /// Seeds it took; nil if it was not found.
+    /// The number of seeds needed to detect the bug; nil if it was not detected.
     let seeds: UInt64?
-    /// Which rule was broken.
+    /// The rule whose violation revealed the bug.
     let rule: String
 
-    /// The scenarios that were searched.
     var searchedScenarios: String {
         let names = bug.scenarios.map { "`\($0)`" }
         return names.isEmpty ? "all" : names.joined(separator: ", ")
     }
 }
 
-/// Runs the ledger.
 struct Ledger {
     private let options: CommandLineOptions
     private static let firstSeed: UInt64 = 1
@@ -58,7 +55,7 @@ struct Ledger {
         return lines.allSatisfy { $0.seeds != nil }
     }
 
-    /// Looks for a bug seed by seed, as long as there is time.
+    /// Runs seeds until one detects the bug or the time limit expires.
     private func detect(for bug: PlantedBug) -> LedgerLine {
         let focus = bug.scenarios.map { "\(options.folder)/\($0).txt" }
         var files = options.scenarios.isEmpty ? focus : options.scenarios
@@ -77,14 +74,14 @@ struct Ledger {
                     bug: bug, seeds: found.seed - Self.firstSeed + 1, rule: found.rule)
             }
             System.printError("seed \(found.seed) of \(file) also fails without \(bug.name)")
-            // Seeds go round the scenarios on as before.
+            // Rotate the files so that the following seeds map to the same scenarios as before.
             files = Array(files[(offset + 1)...] + files[...offset])
             next = found.seed + 1
         }
         return LedgerLine(bug: bug, seeds: nil, rule: "")
     }
 
-    /// The first seed that fails with a bug, and the rule that it breaks; nil if none does in time.
+    /// Returns the first seed that fails with the bug planted, and the violated rule; nil if none fails in time.
     private func search(
         for bug: PlantedBug, from first: UInt64, in files: [String], seconds: Int
     ) -> (seed: UInt64, rule: String)? {
@@ -98,22 +95,22 @@ struct Ledger {
             let words = line.split(separator: " ", maxSplits: 2)
             guard let seed = UInt64(words[1].prefix { $0 != ":" }) else { continue }
             let rest = words.count > 2 ? words[2] : ""
-            // Somebody ended the search.
+            // "was stopped" means that SIGINT or SIGTERM interrupted the search.
             return rest.hasPrefix("was stopped") ? nil : (seed, Self.rule(rest))
         }
         return nil
     }
 
-    /// Whether a seed breaks no rule without any bug: only then was it the bug that was found.
+    /// Whether a seed passes without the planted bug; only then can its failure be attributed to the bug.
     private func isClean(_ seed: UInt64, _ file: String) -> Bool {
         System.runSelf(
             ["--seed", "\(seed)", "--scenario", file, "--no-files"], output: output)
     }
 
-    /// Where the programs that it runs say what they find.
+    /// The file that captures the output of child processes.
     private var output: String { "\(options.output)/ledger.txt" }
 
-    /// The rule that the line of a failing seed names; one that a signal ended has a reason instead.
+    /// Extracts the violated rule from a failing seed's output; a trap or a timeout maps to a pseudo-rule.
     private static func rule(_ text: Substring) -> String {
         if text.hasPrefix("trapped") { return "precondition" }
         if text.hasPrefix("did not end") { return "no end" }

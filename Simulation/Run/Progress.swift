@@ -1,14 +1,14 @@
-// Progress.swift: what is under way, for whoever waits at a terminal or reads a log.
-// Belongs here: when to say something, and where. Never here: results (SeedSweep.swift).
+// Progress.swift: periodic progress messages, for a terminal or a log.
+// Belongs here: when and where progress is printed. Never here: results (SeedSweep.swift).
 
 import Lab
 
-/// Says now and then how far something is, on the side of errors: the results stay by themselves.
+/// Prints progress periodically to stderr, so that stdout contains only results.
 struct Progress {
     private let began = System.monotonicSeconds
     private var next: Double
     private var hasLine = false
-    /// At a terminal one line is written over itself.
+    /// On a terminal, each message overwrites the previous one.
     private let isTerminal = System.isTerminal
 
     init() { next = began + (isTerminal ? Self.terminalSeconds : Self.logSeconds) }
@@ -16,7 +16,7 @@ struct Progress {
     private static let terminalSeconds = 0.5
     private static let logSeconds = 10.0
 
-    /// Says something if it is time for that.
+    /// Prints a progress message if the next one is due.
     mutating func note(_ text: () -> String) {
         let now = System.monotonicSeconds
         guard now >= next else { return }
@@ -27,7 +27,7 @@ struct Progress {
         System.progress(line)
     }
 
-    /// Leaves the terminal to what comes next.
+    /// Erases the progress line from the terminal.
     mutating func clear() {
         if hasLine { System.progress("") }
         hasLine = false

@@ -6,7 +6,6 @@ import Glibc
 import Lab
 import Simulation
 
-/// A batch of seeds over some scenarios.
 struct SeedSweep {
     private let options: CommandLineOptions
     private let scenarios: [(path: String, scenario: Scenario)]
@@ -44,7 +43,7 @@ struct SeedSweep {
         }
     }
 
-    /// Runs; true if no rule was broken.
+    /// Runs the batch; returns true if no rule was violated.
     mutating func run() -> Bool {
         let began = System.monotonicSeconds
         defer {
@@ -62,7 +61,7 @@ struct SeedSweep {
         let choice = files.isEmpty ? ["--folder", options.folder] : files
         let replay = options.command(["--from", "\(first)"] + choice)
         System.printLine("the first seed is \(first); replay: \(replay)")
-        // Who names the seeds wants just these.
+        // With `--from`, run only the requested seeds and skip earlier findings.
         var isClean = options.from != nil || recheckFindings(until: began + options.seconds / 2)
         var number = 0
         while number < options.count ?? .max {
@@ -78,9 +77,9 @@ struct SeedSweep {
         return isClean
     }
 
-    /// Runs earlier findings again, and says whether they are gone; true if all are.
+    /// Reruns earlier findings and reports which still fail; returns true if none does.
     ///
-    /// Each has a process of its own, for it may trap.
+    /// Each finding runs in a child process, because it may trap.
     private mutating func recheckFindings(until end: Double) -> Bool {
         guard tracksFindings else { return true }
         var areGone = true
@@ -101,7 +100,7 @@ struct SeedSweep {
         return areGone
     }
 
-    /// Whether what is found is compared with what was found before: not where it is planted, or only looked at.
+    /// Whether failures are compared with earlier findings; false with `--plant`, `--only` or `--no-files`.
     private var tracksFindings: Bool {
         options.plant == nil && options.change == RunChange() && !options.writesNoFiles
     }
@@ -118,7 +117,7 @@ struct SeedSweep {
         let replay = command(run)
         begin(run)
         if options.seed != nil { System.printLine("seed \(seed); replay: \(replay)") }
-        // Each line is written as it comes: should the seed trap, what led to it is there.
+        // The trace is unbuffered, so it is complete even if the run traps.
         let trace = options.trace.flatMap { LineFile(path: $0) }
         let world = SimulationRun.world(
             scenario, seed: seed, change: options.change, keepsLines: options.picture != nil,
@@ -145,7 +144,7 @@ struct SeedSweep {
         return false
     }
 
-    /// Runs a seed once more, and compares.
+    /// Reruns a seed and compares the trace hashes.
     private mutating func isDeterministic(_ run: Run, _ result: RunResult) -> Bool {
         System.limitRun()
         let world = SimulationRun.world(
@@ -161,9 +160,9 @@ struct SeedSweep {
         return false
     }
 
-    /// Writes the files of a failing run; then makes it smaller, unless parts were left out already, and writes those.
+    /// Writes the files of a failing run, then minimizes it (unless `--only` was given) and writes the result's files.
     ///
-    /// In this order, for a smaller world may trap where the whole one broke a rule.
+    /// The order matters: a minimized run may trap where the full run only violated a rule.
     private func report(_ run: Run) {
         writeFiles(of: run)
         guard !options.skipsMinimization, run.change == RunChange() else { return }
@@ -199,31 +198,29 @@ struct SeedSweep {
 
     // MARK: runs
 
-    /// One run of a seed.
     private struct Run {
         let seed: UInt64
-        /// Of its scenario.
         let scenarioIndex: Int
-        /// What is left out.
+        /// The parts of the run to omit.
         var change: RunChange
     }
 
-    /// The command that makes a run again.
+    /// Returns the command that replays a run.
     private func command(_ run: Run, _ more: [String] = []) -> String {
         let choice = ["--seed", "\(run.seed)", "--scenario", scenarios[run.scenarioIndex].path]
         return options.command(choice + more, leavingOut: run.change)
     }
 
-    /// Where a failing run leaves its trace and its picture.
+    /// Returns the path of a failing run's trace or timeline.
     private func file(of run: Run, ending: String) -> String {
         let name = "sim-\(scenarios[run.scenarioIndex].scenario.name)-\(run.seed)"
         let part = run.change == options.change ? "" : "-smaller"
         return "\(options.output)/\(name)\(part).\(ending)"
     }
 
-    /// To be called before each run, which may end the process: its last words then name the run.
+    /// Prepares the message that identifies the run if a signal kills the process; call it before each run.
     ///
-    /// They are all that is left of it, so their command writes the trace, line by line.
+    /// Such a run leaves no other output, so the replay command in the message includes `--trace`.
     private func begin(_ run: Run) {
         let trace = ["--trace", file(of: run, ending: "trace")]
         let replay = command(run, options.writesNoFiles ? [] : trace)

@@ -1,22 +1,22 @@
-// SimulationProgram.swift: `martlet-sim`, and programs like it with clients and checks of their own.
-// Belongs here: what is run in which order, exit statuses. Elsewhere: CommandLineOptions.swift (the flags),
+// SimulationProgram.swift: the entry point of `martlet-sim`, and of programs that add their own clients and checks.
+// Belongs here: command dispatch, exit statuses. Elsewhere: CommandLineOptions.swift (the flags),
 // System.swift (files, the wall clock). Never here: the world (library Simulation).
 
 import Glibc
 public import Lab
 public import Simulation
 
-/// A program that runs seeds and says what came out.
+/// A command-line program that runs seeds and reports the results.
 public enum SimulationProgram {
-    /// Does what the command line says, and ends the process.
+    /// Executes the command line and exits the process.
     ///
-    /// Its status is 0 if no rule was broken, 1 if one was, 2 if the command line or a scenario can't be used. `--help`
-    /// lists the flags.
+    /// The exit status is 0 if no rule was violated, 1 after a violation, and 2 for an invalid command line or
+    /// scenario. `--help` lists the flags.
     ///
     /// - Parameters:
-    ///   - folder: whose scenarios are run if the command line names none.
-    ///   - prepare: adds clients and checks to each world before it begins. It makes them anew each time, for a seed
-    ///     that fails runs again and again.
+    ///   - folder: the directory whose scenarios run if the command line names none.
+    ///   - prepare: adds clients and checks to each world before it starts. It must create new instances on each call,
+    ///     because a failing seed is rerun many times.
     public static func run(
         folder: String = "Simulation/Scenarios", prepare: @escaping (World) -> Void = { _ in }
     ) -> Never {
@@ -29,7 +29,7 @@ public enum SimulationProgram {
         }
     }
 
-    /// Runs the failover lab's experiment that the command line names, also in world `server`, and ends the process.
+    /// Runs the failover experiment named on the command line, with support for the `server` world, and exits.
     ///
     /// - Parameter detectors: additional values for the setting `detector`, by name.
     public static func runLab(detectors: [String: DetectorFactory]) -> Never {

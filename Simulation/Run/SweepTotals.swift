@@ -3,7 +3,6 @@
 
 import Simulation
 
-/// The totals of a batch.
 struct SweepTotals {
     private var seeds = 0
     private var microseconds: UInt64 = 0
@@ -32,7 +31,7 @@ struct SweepTotals {
         if differs { reruns.differences += 1 }
     }
 
-    /// Whether all held, and over how much.
+    /// Returns the summary of the batch: violations, virtual time simulated, and speed.
     func verdict(seconds: Double, cpuSeconds: Double) -> String {
         let virtual = Double(microseconds) / 1e6
         let verdict =
@@ -46,13 +45,12 @@ struct SweepTotals {
             """ + (reruns.runs == 0 ? "" : "\n\(rerunSummary)")
     }
 
-    /// How far it is.
     var progress: String {
         "\(seedCount), \(microseconds / 1_000_000) s of virtual time, "
             + (failures == 0 ? "no violation" : "\(failures) failed")
     }
 
-    /// What happened how often, and what never did.
+    /// The fault, buggify and coverage counters, including the marks that were never reached.
     var counters: String {
         let virtual = Double(microseconds) / 1e6
         let happened = FaultKind.allCases.map { "\($0.name) \(faults.counts[$0.rawValue])" }

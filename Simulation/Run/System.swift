@@ -1,33 +1,32 @@
-// System.swift: files, processes, and the last words of a run that traps.
-// Belongs here: what the simulator asks of the real machine beyond what the lab does (Lab/Command). Never here:
-// anything a world could see.
+// System.swift: files, child processes, and the exit message of a run that a signal kills.
+// Belongs here: system calls that the simulator needs beyond those in Lab/Command. Never here: state visible to worlds.
 
 import Glibc
 import Lab
 
 extension System {
-    /// Seconds of one core that this process has used.
+    /// The CPU time that this process has used.
     static var cpuSeconds: Double {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
-    /// The most memory that this process ever held; 0 where the system does not tell.
+    /// The peak resident set size of this process; 0 if it is unavailable.
     static var peakMegabytes: Int {
         var usage = rusage()
         return getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage) == 0
             ? Int(usage.ru_maxrss) / 1024 : 0
     }
 
-    /// A number that differs from run to run.
+    /// A seed derived from the wall clock.
     static var freshSeed: UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return UInt64(time.tv_sec) % 1_000_000 * 1000
     }
 
-    /// Whether somebody looks at a terminal for complaints.
+    /// Whether stderr is a terminal.
     static var isTerminal: Bool { isatty(STDERR_FILENO) == 1 }
 
     /// Writes a file; false if that fails.
@@ -36,14 +35,14 @@ extension System {
         return true
     }
 
-    /// The names of a directory that end so, in order.
+    /// Returns the sorted names of a directory's entries that have the given suffix.
     static func list(_ directory: String, ending: String) -> [String] {
         names(in: directory).filter { $0.hasSuffix(ending) }.sorted()
     }
 
-    /// Runs this program with other arguments, its output going to a file; true if it ends with status 0.
+    /// Runs this program as a child process with its output redirected to a file; returns true on exit status 0.
     ///
-    /// It is told the name by which this one was called, for that is what it prints in commands.
+    /// The child inherits `argv[0]`, because it prints that name in replay commands.
     static func runSelf(_ arguments: [String], output: String) -> Bool {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -62,18 +61,17 @@ extension System {
         return waitpid(child, &status, 0) == child && status == 0
     }
 
-    // MARK: last words
+    // MARK: exit message
 
-    /// Seconds that one run may take: far more than any needs that ends by itself.
+    /// The wall-clock limit of one run, far above the duration of any run that terminates.
     private static let runSecondsMax: UInt32 = 600
 
-    /// Gives the next run its time; the system ends the process with its last words when that is over.
+    /// Restarts the time limit for the next run; on expiry, SIGALRM prints the exit message and kills the process.
     static func limitRun() { alarm(runSecondsMax) }
 
-    /// Names the seed that runs, should the process end before it: a precondition of the code under test traps, a run
-    /// takes too long, or somebody stops it.
+    /// Installs signal handlers that print the running seed on a trap, a timeout or an interrupt.
     ///
-    /// - Parameter entry: a line for a file, which gets it if the run traps.
+    /// - Parameter entry: a line to append to the findings file if the run traps.
     static func onSignal(seed: UInt64, replay: String, entry: (path: String, line: String)?) {
         let subject = "seed \(seed) "
         let bytes = Array((subject + "; replay: \(replay)\n").utf8)
@@ -82,12 +80,12 @@ extension System {
         exitMessage.update(from: bytes, count: exitMessageCount)
         let line = Array((entry?.line ?? "").utf8)
         let path = Array((entry?.path ?? "").utf8) + [0]
-        // A path beyond any that the system takes has no file either.
+        // A path too long for the buffer also exceeds the system's limit, so the entry can be skipped.
         findingEntryCount = line.count + path.count <= exitMessageMax ? line.count : 0
         if findingEntryCount > 0 {
             findingEntry.update(from: line + path, count: line.count + path.count)
         }
-        // Whoever started this process may have left them blocked.
+        // The parent process may have blocked these signals.
         var blocked = sigset_t()
         sigemptyset(&blocked)
         for number in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGABRT, SIGALRM, SIGINT, SIGTERM] {
@@ -102,9 +100,9 @@ extension System {
     }
 }
 
-/// Says which seed ends by a signal, and why; it does nothing that a signal handler must not.
+/// Prints the running seed and the reason for the exit, using only async-signal-safe calls.
 private func writeExitMessage(_ number: Int32) {
-    // Ledger.swift reads these words.
+    // Ledger.swift parses these strings.
     let reason: StaticString =
         switch number {
         case SIGALRM: "did not end"
@@ -118,7 +116,7 @@ private func writeExitMessage(_ number: Int32) {
     _ = Glibc.write(STDERR_FILENO, exitMessage + subjectCount, exitMessageCount - subjectCount)
 }
 
-/// Adds the prepared line to its file.
+/// Appends the prepared line to the findings file.
 private func appendFinding() {
     let path = UnsafeRawPointer(findingEntry + findingEntryCount).assumingMemoryBound(to: CChar.self)
     let descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
@@ -127,11 +125,11 @@ private func appendFinding() {
     close(descriptor)
 }
 
-/// A file that has each line as soon as it is there, whatever becomes of the process.
+/// An unbuffered file, whose lines survive a crash of the process.
 final class LineFile {
     private let descriptor: Int32
 
-    /// Begins it anew; nil if it can't be written.
+    /// Creates or truncates the file; returns nil on failure.
     init?(path: String) {
         descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0o644)
         if descriptor < 0 { return nil }
@@ -146,15 +144,15 @@ final class LineFile {
 }
 
 private let exitMessageMax = 1 << 16
-// Written before a seed runs, read by the handler: the process has one thread.
+// Written before a seed runs and read by the signal handler; the process is single-threaded.
 nonisolated(unsafe) private let exitMessage = UnsafeMutablePointer<UInt8>.allocate(
     capacity: exitMessageMax)
-// Written before a seed runs, read by the handler: the process has one thread.
+// Written before a seed runs and read by the signal handler; the process is single-threaded.
 nonisolated(unsafe) private var exitMessageCount = 0
-// A line for a file, and the file's path. Written before a seed runs, read by the handler, as above.
+// The findings line, then the file's path. Written before a seed runs; only the signal handler reads it.
 nonisolated(unsafe) private let findingEntry = UnsafeMutablePointer<UInt8>.allocate(
     capacity: exitMessageMax)
-// The bytes of the line; 0 for none. Written before a seed runs, read by the handler, as above.
+// The length of the findings line; 0 for none. Written before a seed runs, on the only thread.
 nonisolated(unsafe) private var findingEntryCount = 0
-// How many of them come before the reason. Written before a seed runs, read by the handler, as above.
+// The length of the exit message's prefix before the reason. Written before a seed runs, on the only thread.
 nonisolated(unsafe) private var subjectCount = 0

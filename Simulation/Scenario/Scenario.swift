@@ -1,9 +1,9 @@
-// Scenario.swift: a workload and the faults around it, as ranges from which every seed draws its own.
-// Belongs here: plain descriptions. Elsewhere: ScenarioParser.swift (text), Faults/Swarm.swift (drawing).
+// Scenario.swift: workloads and faults, described as ranges from which each seed draws its settings.
+// Belongs here: plain data. Elsewhere: ScenarioParser.swift (parsing), Faults/Swarm.swift (drawing the settings).
 
-/// What a batch of seeds has in common.
+/// The workloads, faults and setting ranges that a batch of seeds shares.
 public struct Scenario {
-    /// As reports show it.
+    /// The name shown in reports.
     public var name = "standard"
     var members: ClosedRange<UInt64> = 3...3
     var duration: ClosedRange<UInt64> = UInt64.seconds(10)...UInt64.seconds(30)
@@ -15,40 +15,39 @@ public struct Scenario {
     var reorder: ClosedRange<UInt64> = 0...0
     var sync: ClosedRange<UInt64> = 100...UInt64.milliseconds(5)
     var stall: ClosedRange<UInt64> = 0...0
-    /// What the fault `slowdisk` makes of a sync, and of a read.
+    /// The latency of syncs and reads under the `slowdisk` fault.
     var slow: ClosedRange<UInt64> = UInt64.milliseconds(5)...UInt64.milliseconds(300)
     var drift: ClosedRange<UInt64> = 0...10_000
-    /// Bytes of log that stay behind checkpoints.
+    /// The bytes of log retained behind a checkpoint.
     var retention: ClosedRange<UInt64> = 16 << 10...512 << 10
-    /// Bytes that may be in use, of which an empty store takes some 60,000; 0 for no bound.
+    /// The storage quota in bytes, of which an empty store uses about 60,000; 0 for no quota.
     var quota: ClosedRange<UInt64> = 0...0
-    /// How much of the history half of the seeds keep, as leaders compact the rest by themselves; 0 for all.
+    /// The retention period of automatic compaction, which half of the seeds enable; 0 disables it.
     var history: ClosedRange<UInt64> = 0...0
-    /// The memory limit, which each member draws for itself; 0 for none.
+    /// The memory limit, drawn separately for each member; 0 for no limit.
     var memory: ClosedRange<UInt64> = 0...0
-    /// For how long clients leave the responses of a watch or a list unread, at most.
+    /// The maximum time for which clients leave watch or list responses unread.
     var unread: ClosedRange<UInt64> = 0...0
-    /// How often something unusual happens at points in the code, see `BuggifyPoint`.
+    /// The probability, per million, that a `BuggifyPoint` fires.
     var buggify: ClosedRange<UInt64> = 0...0
-    /// How many of the seeds begin on the first release, and go on with this one; it knew no users, and forgot whom it
-    /// had removed.
+    /// The fraction of seeds that upgrade from the first release, which had no users and no record of removed members.
     var upgrade: ClosedRange<UInt64> = 0...0
-    /// How many of the seeds begin with the data of an etcd cluster.
+    /// The fraction of seeds that start with the data of an etcd cluster.
     var etcd: ClosedRange<UInt64> = 0...0
-    /// How many of the seeds have members that organise themselves.
+    /// The fraction of seeds that use automatic membership.
     var automaticMembership: ClosedRange<UInt64> = 0...0
     var workloads: [Workload] = []
     var rules: [FaultRule] = []
-    /// Every rule is part of every run; otherwise each seed leaves some out.
+    /// Whether every run uses every fault rule; otherwise each seed omits some.
     var keepsAllRules = false
     var hasRandomDetector = false
-    /// No member may fail a request unless its own process ends.
+    /// Whether a member may fail a request only when its own process exits.
     var requiresResponses = false
 
     /// A scenario without workload and faults.
     public init() {}
 
-    /// The same in a moment: worlds of a few seconds in which as many faults happen, each for a shorter time.
+    /// Returns a variant that runs for a few seconds, with proportionally more frequent and shorter faults.
     public func shortened() -> Scenario {
         var short = self
         short.duration = UInt64.seconds(1)...UInt64.seconds(3)

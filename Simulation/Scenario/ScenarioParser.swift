@@ -1,27 +1,27 @@
-// ScenarioParser.swift: reads scenarios from text; every complaint names its line.
-// Belongs here: the format. Never here: what the words do.
+// ScenarioParser.swift: parses scenario files; every error reports its line number.
+// Belongs here: the file format. Never here: the effect of each keyword.
 //
 //   # a comment                                     a range is `a..b`, or `a` alone
-//   members 3..5                                    times: 100us 5ms 2s 3m; shares: 5% 0.1%; sizes: 1500 64k 1M
+//   members 3..5                                    times: 100us 5ms 2s 3m; rates: 5% 0.1%; sizes: 1500 64k 1M
 //   duration 10s..30s
 //   election 300ms..1s
 //   network delay=100us..5ms loss=0%..5% duplicate=0%..5% reset=0%..0.1% reorder=0%..10%
 //   disk sync=100us..5ms stall=0%..1% slow=5ms..300ms
 //   clock drift=0%..1%
 //   log retention=16k..512k
-//   store quota=200k..500k history=1s..5s           a quota, and compaction by the leader itself
+//   store quota=200k..500k history=1s..5s           a quota, and automatic compaction
 //   buggify 0%..10%                                 at points in the code, see World/Buggify.swift
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
-//   detector random                                 failure detectors answer at random
+//   detector random                                 failure detectors give random verdicts
 //   require responses                               no running member may fail a request
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
-//   fault transfer every 2s..10s                    no `last` for what happens at once
-//   faults all                                      every seed has every fault of the list
+//   fault transfer every 2s..10s                    instantaneous faults have no `last`
+//   faults all                                      every seed uses every listed fault
 
-/// Reads the text of a scenario.
+/// Parses the text of a scenario file.
 public struct ScenarioParser {
     private var line = ScenarioLine(file: "")
     private var scenario = Scenario()
@@ -38,7 +38,7 @@ public struct ScenarioParser {
         "mending.txt": "repair.txt",
     ]
 
-    /// The file for which `path` is an alias; nil if it is none.
+    /// Resolves a scenario path that uses a former file name; returns nil for any other path.
     package static func renamedFile(_ path: String) -> String? {
         guard let name = path.split(separator: "/").last, let current = fileAliases[name] else {
             return nil
@@ -51,7 +51,7 @@ public struct ScenarioParser {
 
     private init() {}
 
-    /// The scenario that a text describes.
+    /// Parses a scenario; `file` supplies its name and appears in errors.
     public static func parse(
         _ text: String, file: String
     ) throws(ScenarioError) -> Scenario {

@@ -1,9 +1,9 @@
-// Workload.swift: what clients of a scenario do.
-// Belongs here: plain descriptions. Never here: the clients (Clients/).
+// Workload.swift: the client workloads of a scenario.
+// Belongs here: plain data. Never here: the clients (Clients/).
 
-/// One kind of client behaviour with its numbers.
+/// One kind of client behavior and its parameters.
 public struct Workload: Equatable, Sendable {
-    /// The kinds, by their words in scenarios.
+    /// The workload kinds; raw values are the keywords in scenario files.
     public enum Kind: String, CaseIterable, Sendable {
         /// Puts, gets, deletes and transactions over a few keys.
         case kv
@@ -13,7 +13,7 @@ public struct Workload: Equatable, Sendable {
         case lease
         /// Compactions behind the newest revision, or up to one that is about to be written.
         case compact
-        /// Users whose permissions are given and taken away, with their administrator.
+        /// Users, and an administrator who grants and revokes their permissions.
         case auth
         /// Backups of the whole store; with `rpo`, continuous backup and restores from it.
         case backup
@@ -21,18 +21,18 @@ public struct Workload: Equatable, Sendable {
         case v2
     }
 
-    /// What its clients do.
+    /// The kind of client behavior.
     public var kind: Kind
-    /// Numbers by name; see `defaults`.
+    /// The named parameters; see `defaults`.
     public var options: [(name: String, value: UInt64)]
 
-    /// A workload with the usual numbers.
+    /// Creates a workload with the default parameters.
     public init(_ kind: Kind) {
         self.kind = kind
         options = Self.defaults(kind)
     }
 
-    /// A number by its name; traps on a name that the kind does not have.
+    /// Accesses a parameter by name; traps if this kind has no such parameter.
     public subscript(name: String) -> UInt64 {
         get {
             guard let found = options.first(where: { $0.name == name }) else {
@@ -48,7 +48,7 @@ public struct Workload: Equatable, Sendable {
         }
     }
 
-    /// The names and usual numbers of a kind; times are in microseconds, sizes in bytes.
+    /// Returns the default parameters of a kind; times are in microseconds, sizes in bytes.
     static func defaults(_ kind: Kind) -> [(name: String, value: UInt64)] {
         switch kind {
         case .kv:
@@ -67,7 +67,6 @@ public struct Workload: Equatable, Sendable {
         }
     }
 
-    /// What the number of an option counts.
     static func unit(of option: String) -> ScenarioUnit {
         switch option {
         case "think", "life", "every", "rpo": .time
@@ -76,9 +75,9 @@ public struct Workload: Equatable, Sendable {
         }
     }
 
-    /// The least that an option may be, and how scenarios write it; nil if 0 will do.
+    /// Returns the minimum value of an option and its spelling in a scenario file; nil if 0 is allowed.
     ///
-    /// With less a client would do without end what takes no time, or there would be nobody to choose from.
+    /// Below the minimum, a client would loop without advancing virtual time, or pick from an empty set.
     func minimum(_ option: String) -> (value: UInt64, text: String)? {
         switch (kind, option) {
         case (.compact, "every"), (.backup, "every"), (.watch, "life"), (.auth, "think"):
@@ -88,12 +87,12 @@ public struct Workload: Equatable, Sendable {
         }
     }
 
-    /// Whether its clients have nothing to choose from.
+    /// Whether all operation weights are 0.
     var isIdle: Bool {
         kind == .kv && ["put", "get", "txn", "delete"].allSatisfy { self[$0] == 0 }
     }
 
-    /// Whether both say the same.
+    /// Whether both workloads have the same kind and parameters.
     public static func == (left: Workload, right: Workload) -> Bool {
         left.kind == right.kind
             && left.options.elementsEqual(right.options) {

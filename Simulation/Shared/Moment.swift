@@ -1,20 +1,20 @@
 // Moment.swift: virtual time.
-// Belongs here: the unit. Never here: whose clock shows what (Node/NodeClock.swift).
+// Belongs here: the time type. Never here: the clocks of individual machines (Node/NodeClock.swift).
 
 /// A point in virtual time: microseconds since the world began.
 public struct Moment: Hashable, Comparable, Sendable {
     /// Microseconds since the world began.
     public let microseconds: UInt64
 
-    /// The time `microseconds` after the beginning.
+    /// Creates the time `microseconds` after the start of the world.
     @inlinable
     public init(microseconds: UInt64) {
         self.microseconds = microseconds
     }
 
-    /// When the world begins.
+    /// The start of the world.
     public static let zero = Moment(microseconds: 0)
-    /// Later than everything.
+    /// A time later than any event.
     public static let never = Moment(microseconds: .max)
 
     /// Whether `left` comes before `right`.
@@ -23,13 +23,13 @@ public struct Moment: Hashable, Comparable, Sendable {
         left.microseconds < right.microseconds
     }
 
-    /// The time so much later.
+    /// Returns this time advanced by `microseconds`.
     @inlinable
     public func after(microseconds: UInt64) -> Moment {
         Moment(microseconds: self.microseconds + microseconds)
     }
 
-    /// Microseconds from `earlier` to this; 0 if it lies ahead.
+    /// Returns the microseconds elapsed since `earlier`; 0 if `earlier` is in the future.
     @inlinable
     public func since(_ earlier: Moment) -> UInt64 {
         microseconds > earlier.microseconds ? microseconds - earlier.microseconds : 0
@@ -37,16 +37,16 @@ public struct Moment: Hashable, Comparable, Sendable {
 }
 
 extension UInt64 {
-    /// So many milliseconds, in microseconds.
+    /// Converts milliseconds to microseconds.
     @inlinable
     public static func milliseconds(_ count: UInt64) -> UInt64 { count * 1000 }
-    /// So many seconds, in microseconds.
+    /// Converts seconds to microseconds.
     @inlinable
     public static func seconds(_ count: UInt64) -> UInt64 { count * 1_000_000 }
 }
 
 extension Moment {
-    /// Seconds since the world began, with all six digits behind the point.
+    /// The time in seconds, formatted with six decimal places.
     package var seconds: String {
         let digits = String(microseconds % 1_000_000)
         let zeros = String(repeating: "0", count: 6 - digits.utf8.count)

@@ -1,38 +1,37 @@
-// PictureRows.swift: which events of a run are drawn, and what became of the messages among them.
-// Belongs here: choosing and pairing. Never here: shapes and colours (TimelinePage.swift).
+// PictureRows.swift: selects the events that a timeline shows, and tracks the outcome of each message.
+// Belongs here: selecting events, pairing sends with arrivals. Never here: shapes and colors (TimelinePage.swift).
 
-/// What is drawn of a run: an event in each row, from top to bottom.
+/// The rows of a timeline from top to bottom, one event per row.
 struct PictureRows {
-    /// A member led in these rows, its own word for it.
+    /// The rows during which a member considered itself the leader.
     struct LeaderPeriod: Equatable {
         let machine: Int
         let rows: Range<Int>
     }
 
     private(set) var events: [TraceEvent] = []
-    /// Messages that arrived, each with the row before which it did.
+    /// Delivered messages, each with the row that follows its arrival.
     private(set) var arrivals: [(event: TraceEvent, row: Int)] = []
-    /// Faults that last into what is drawn.
+    /// The faults that overlap the displayed period.
     let bands: [FaultBand]
-    /// The first rows: faults from long before the others, which had not ended yet.
+    /// The number of top rows that show faults that began before the displayed period and were still active.
     let earlierCount: Int
-    /// Lines before and behind what is drawn.
+    /// The numbers of trace lines omitted before and after the displayed period.
     let olderCount: Int
     let laterCount: Int
-    /// Who led when.
     private(set) var leaderPeriods: [LeaderPeriod] = []
-    /// The rows of messages, by their numbers.
+    /// The row in which each message was sent, by message number.
     private var sent: [UInt32: Int] = [:]
-    /// What became of messages, by their numbers; of one that was doubled, what happened first.
+    /// The outcome of each message, by message number; for a duplicated message, the first outcome.
     private var outcomes: [UInt32: TraceKind] = [:]
 
-    /// What is drawn after the moment at which a rule broke: what follows from it, not what healed machines did later.
+    /// The trace lines shown after a violation: enough for its consequences, but not the later healing phase.
     private static let linesAfterMax = 300
 
     /// - Parameters:
-    ///   - linesMax: as many of the newest lines are drawn, up to soon after a rule was broken.
-    ///   - broken: says which rule that was, at its moment.
-    ///   - hidesHeartbeats: leaves them and their answers out.
+    ///   - linesMax: the maximum number of lines shown; the newest are kept, ending shortly after the violation.
+    ///   - violation: the event that names the violated rule, at the time of the violation.
+    ///   - hidesHeartbeats: whether to omit heartbeats and their responses.
     init(
         _ lines: [TraceEvent], bands all: [FaultBand], linesMax: Int, violation: TraceEvent? = nil,
         hidesHeartbeats: Bool = false
@@ -72,7 +71,7 @@ struct PictureRows {
         return lines.filter { !heartbeats.contains($0.message) }
     }
 
-    /// Faults that had not ended at a moment; none lasts longer than until all is healed.
+    /// Returns the faults that had not ended by `begin`, each cut off at the next `healed` event.
     private static func bands(
         _ all: [FaultBand], since begin: Moment, _ lines: [TraceEvent]
     ) -> [FaultBand] {
@@ -86,7 +85,7 @@ struct PictureRows {
         }
     }
 
-    /// From each election to the end of the process, or to the moment at which it no longer leads.
+    /// Returns the periods from each election until that leader steps down or its process exits.
     private func leaderPeriods(in lines: ArraySlice<TraceEvent>, since begin: Moment) -> [LeaderPeriod] {
         var found: [LeaderPeriod] = []
         var leading: [(machine: Int, since: Moment)] = []
@@ -119,20 +118,19 @@ struct PictureRows {
         if event.kind == .arrived { arrivals.append((event, events.count)) }
     }
 
-    /// The row in which a rule broke; nil if none did.
     var violationRow: Int? { events.firstIndex { $0.kind == .broken } }
 
-    /// What became of the message of a row; nil if it was on its way when the run ended.
+    /// Returns the outcome of a row's message; nil if it was still in flight when the run ended.
     func outcome(of event: TraceEvent) -> TraceKind? {
         event.kind == .message ? outcomes[event.message] : event.kind
     }
 
-    /// The row from which a message came straight; nil if it is not drawn, or the message was held back.
+    /// Returns the row in which a delivered message was sent; nil if that row is omitted or the message was held back.
     func origin(of arrival: TraceEvent) -> Int? {
         outcomes[arrival.message] == .arrived ? sent[arrival.message] : nil
     }
 
-    /// What stands beside a row: its line of the trace, and what became of its message.
+    /// Returns a row's label: its trace line and the outcome of its message.
     func text(of event: TraceEvent) -> String {
         guard event.kind == .message else {
             let text = event.content
@@ -145,17 +143,17 @@ struct PictureRows {
         }
     }
 
-    /// Letters of a line that are shown: answers with many keys are longer, and whole in the trace.
+    /// The maximum length of a label; longer lines, such as responses with many keys, are complete only in the trace.
     private static let textMax = 240
 
-    /// The first row at or after a moment; that behind the last if there is none.
+    /// Returns the first row at or after `moment`, or the row count if there is none.
     func row(at moment: Moment) -> Int {
         events.firstIndex { $0.time >= moment } ?? events.count
     }
 }
 
 extension TraceEvent {
-    /// Whether a heartbeat or the answer to one is sent.
+    /// Whether the event is the sending of a heartbeat or a heartbeat response.
     fileprivate var isHeartbeat: Bool {
         kind == .message && (text.hasSuffix(" heartbeat") || text.hasSuffix(" heartbeatAnswer"))
     }

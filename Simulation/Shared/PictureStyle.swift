@@ -1,10 +1,9 @@
-// PictureStyle.swift: the colours of pictures, by day and by night.
-// Belongs here: the style sheet. Never here: what is drawn (PictureRows.swift), shapes (TimelinePage.swift).
-// All text has a contrast of 4.5 or more on its ground (WCAG 2.2, 1.4.3), lines and marks of 3 (1.4.11).
+// PictureStyle.swift: the colors of timelines, in light and dark mode.
+// Belongs here: the style sheet. Never here: event selection (PictureRows.swift), shapes (TimelinePage.swift).
+// Contrast against the background is at least 4.5 for text (WCAG 2.2, 1.4.3), and 3 for lines and marks (1.4.11).
 
-/// How pictures look.
 enum PictureStyle {
-    /// The class of what is drawn of a kind of events.
+    /// Returns the CSS class for a kind of event.
     static func name(of kind: TraceKind) -> String {
         switch kind {
         case .fault, .broken: "fault"
@@ -14,7 +13,6 @@ enum PictureStyle {
         }
     }
 
-    /// The style sheet of the page.
     static let sheet = """
         :root{--paper:#fff;--stripe:#f3f5f8;--ink:#1b1e23;--faint:#5b6470;--lane:#858e9b;
         --sent:#1d5fbf;--gone:#a83800;--fault:#b3002d;--reign:#1a7f37}
@@ -42,7 +40,7 @@ enum PictureStyle {
         text.fault{fill:var(--fault);font-weight:bold}text.big{font-weight:bold}
         """
 
-    /// What shapes refer to: the heads of arrows, and the ground of every second row.
+    /// Shared SVG definitions: the arrowhead and the striped row background.
     static let definitions = """
         <defs><marker id='head' viewBox='0 0 8 8' refX='8' refY='4' markerWidth='7' \
         markerHeight='7' markerUnits='userSpaceOnUse' orient='auto'>\

@@ -1,24 +1,23 @@
 // ScenarioLine.swift: the syntax that all scenario files share: words, comments, numbers and ranges.
-// Belongs here: one line, and errors that name it. Never here: keywords (ScenarioParser.swift).
+// Belongs here: parsing one line, and errors with line numbers. Never here: keywords (ScenarioParser.swift).
 
-/// What is wrong with a scenario's text.
+/// An error in a scenario file.
 public struct ScenarioError: Error, Equatable, CustomStringConvertible {
     package let file: String
     package let line: Int
     package let text: String
 
-    /// The file, the line and the complaint.
+    /// The error in the form `file:line: message`.
     public var description: String { "\(file):\(line): \(text)" }
 }
 
-/// One line of a scenario.
 package struct ScenarioLine {
     private let file: String
     private var position = 0
-    /// The words before the comment, if there is one.
+    /// The words of the line, excluding any comment.
     package private(set) var words: [Substring] = []
 
-    /// The place before a file's first line.
+    /// Creates a placeholder positioned before the file's first line.
     package init(file: String) { self.file = file }
 
     /// All lines of a text, including empty ones.

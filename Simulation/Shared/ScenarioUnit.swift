@@ -1,7 +1,6 @@
-// ScenarioUnit.swift: the units that numbers of scenarios have, and how great they may be.
-// Belongs here: suffixes and bounds. Never here: which word takes which unit (ScenarioParser.swift).
+// ScenarioUnit.swift: the units and maximum values of numbers in scenario files.
+// Belongs here: suffixes and bounds. Never here: the unit of each keyword (ScenarioParser.swift).
 
-/// What a number of a scenario counts.
 package enum ScenarioUnit {
     /// Microseconds.
     case time
@@ -12,7 +11,7 @@ package enum ScenarioUnit {
     /// A plain number.
     case count
 
-    /// What a number may end with, and what that multiplies it by; the longest first.
+    /// The accepted suffixes and their multipliers, longest first.
     var suffixes: [(text: String, factor: Double)] {
         switch self {
         case .time: [("us", 1), ("ms", 1000), ("s", 1_000_000), ("m", 60_000_000)]
@@ -22,7 +21,6 @@ package enum ScenarioUnit {
         }
     }
 
-    /// The greatest number that makes sense.
     var maximum: UInt64 {
         switch self {
         case .time: .seconds(86_400)
@@ -32,7 +30,7 @@ package enum ScenarioUnit {
         }
     }
 
-    /// What to write, for complaints.
+    /// The description of valid values, for error messages.
     var advice: String {
         switch self {
         case .time: "a time such as 100us, 5ms, 2s or 3m, a day at most"
@@ -42,7 +40,7 @@ package enum ScenarioUnit {
         }
     }
 
-    /// The number that a text stands for; nil if it has another unit, or none where one is wanted.
+    /// Parses a number; returns nil if it is out of range, or its suffix is wrong or missing.
     package func value(of text: Substring) -> UInt64? {
         for (suffix, factor) in suffixes where text.hasSuffix(suffix) {
             guard let value = Double(text.dropLast(suffix.utf8.count)) else { continue }
@@ -51,7 +49,7 @@ package enum ScenarioUnit {
         }
         guard let value = UInt64(text) else { return nil }
         switch self {
-        // Nothing is nothing in every unit.
+        // Zero needs no suffix.
         case .time, .percentage: return value == 0 ? 0 : nil
         case .size, .count: return value <= maximum ? value : nil
         }

@@ -1,10 +1,8 @@
 // TimelinePage.swift: a run as one self-contained HTML file: lanes, messages as arrows, faults as bands.
-// Belongs here: the page and its shapes. Elsewhere: PictureRows.swift (what is drawn), PictureStyle.swift (colours).
-// Time runs downwards; of a long run only the part is drawn that ends soon after a rule was broken.
+// Belongs here: the page and its shapes. Elsewhere: PictureRows.swift (event selection), PictureStyle.swift (colors).
+// Time runs downward. A long run is cut to the part that ends shortly after the violation.
 
-/// What is drawn of a run.
-///
-/// All texts are plain text.
+/// The HTML timeline of a run; all input strings are plain text and are escaped on output.
 package struct TimelinePage {
     /// The name of the run, such as its seed.
     package let title: String
@@ -15,18 +13,18 @@ package struct TimelinePage {
     package let bands: [FaultBand]
     /// The violation to which the page links.
     package var violation: TraceEvent?
-    /// How to read the rows.
+    /// Text for the page header that explains how to read the rows.
     package var explanation = ""
     /// Whether rows show whole trace lines, with a switch for heartbeats; otherwise they show only the events' texts.
     package var showsTrace = false
 
-    /// Lines of the trace that are drawn at most: what a browser shows without pain.
+    /// The maximum number of trace lines shown, so that browsers stay responsive.
     private static let linesMax = 6000
-    // All in pixels.
+    // Widths and heights are in pixels.
     private static let laneWidth = 110
     private static let rowHeight = 16
     private static let characterWidth = 8
-    /// What a link to a broken rule shows above it.
+    /// The rows of context shown above the violation when its link is followed.
     private static let rowsAboveViolation = 20
     /// The length of arrows of which only one end is drawn.
     private static let stubWidth = 30
@@ -38,9 +36,7 @@ package struct TimelinePage {
         (self.lines, self.bands) = (lines, bands)
     }
 
-    /// The page.
-    ///
-    /// It has the rows of a trace twice, without heartbeats and with them, as each row has its place.
+    /// The complete page; a trace is rendered twice, with and without heartbeats, because rows have fixed coordinates.
     package var html: String {
         let (title, verdict) = (Self.escaped(title), Self.escaped(verdict))
         var views = view("quiet", hidesHeartbeats: showsTrace)
@@ -64,7 +60,7 @@ package struct TimelinePage {
             """
     }
 
-    /// The rows with their lanes; `name` tells one view of the page from the other.
+    /// Renders the rows and lanes; `name` is the view's HTML ID.
     private func view(_ name: String, hidesHeartbeats: Bool) -> String {
         let rows = PictureRows(
             lines, bands: bands, linesMax: Self.linesMax, violation: violation,
@@ -137,7 +133,7 @@ package struct TimelinePage {
             shapes.append(line("reign", x(period.machine), top, x(period.machine), bottom))
         }
         if let row = rows.violationRow {
-            // Some rows higher, so that what led to it is seen too.
+            // Place the anchor a few rows higher, so that the events leading to the violation are visible.
             let top = max(0, y(row) - rowsAboveViolation * rowHeight)
             shapes.append(
                 "<g id='\(name)-broken'><rect y='\(top)' width='1' height='1' opacity='0'/></g>")
@@ -154,7 +150,7 @@ package struct TimelinePage {
         }
         for (event, row) in rows.arrivals {
             let (from, to) = (x(Int(event.first)), x(event.node))
-            // Between the rows of what happened before and after.
+            // Arrivals have no row, so the arrow ends between two rows.
             let end = y(row) - rowHeight / 2
             if let origin = rows.origin(of: event) {
                 shapes.append(arrow(from, y(origin), to, end))
@@ -173,7 +169,7 @@ package struct TimelinePage {
         return shapes
     }
 
-    /// What an event shows on its machine's lane.
+    /// Returns the shape that an event draws on its machine's lane.
     private static func mark(_ event: TraceEvent, _ outcome: TraceKind?, _ y: Int) -> String {
         guard event.node >= 0 else { return "" }
         let begin = x(event.node)
@@ -183,7 +179,7 @@ package struct TimelinePage {
             guard let outcome else {
                 return arrow(begin, y, begin + side * stubWidth, y, isWhole: false)
             }
-            // The arrow of one that arrived is drawn with its arrival.
+            // A delivered message gets its arrow when its arrival is drawn.
             return outcome == .arrived ? "" : cross(begin, y, side)
         default:
             let style = PictureStyle.name(of: event.kind)
@@ -215,14 +211,14 @@ package struct TimelinePage {
         line(isWhole ? "sent" : "sent part", x1, y1, x2, y2)
     }
 
-    /// The beginning of an arrow that leads nowhere; `side` is 1 to the right, -1 to the left.
+    /// Returns a short line ending in a cross, for an undelivered message; `side` is 1 for right and -1 for left.
     private static func cross(_ x: Int, _ y: Int, _ side: Int) -> String {
         let end = x + side * stubWidth
         return line("gone part", x, y, end, y)
             + "<path class='gone' d='M\(end - 4) \(y - 4)l8 8m0 -8l-8 8'/>"
     }
 
-    /// A text as the content of an element of HTML or XML.
+    /// Escapes text for use as the content of an HTML or XML element.
     package static func escaped(_ text: String) -> String {
         text.map { character in
             switch character {

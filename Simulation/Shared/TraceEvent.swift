@@ -1,36 +1,35 @@
 // TraceEvent.swift: the events and faults of a run, as traces list them and timelines draw them.
 // Belongs here: plain values and their text. Never here: recording (World/Trace.swift), drawing (TimelinePage.swift).
 
-/// What a line of the trace can be about.
 package enum TraceKind: UInt8 {
     case started, ended, becameLeader, checkpoint, snapshotFetched, fault, healed
     case call, answer, phase, member, reported
-    /// A message of the consensus core is sent.
+    /// A Raft message is sent.
     case message
-    /// The process that a message is for takes it.
+    /// The destination process receives a message.
     case arrived
-    /// A message waits until its way is open again.
+    /// A message is held until its link is restored.
     case heldBack
-    /// A message is gone: by chance, for want of a connection or with it; or a fault stops its kind.
+    /// A message is dropped at random or for lack of a connection (`lost`), or by a fault on its type (`filtered`).
     case lost, filtered
-    /// What a harness notes.
+    /// An event recorded by a test harness.
     case own
-    /// A member no longer leads, though it still runs.
+    /// A leader steps down while its process keeps running.
     case deposed
-    /// A rule was found broken.
+    /// A rule violation is detected.
     case broken
 }
 
-/// One line of the trace; Documentation/Simulation.md explains the numbers of each kind.
+/// One line of the trace; Documentation/Simulation.md explains `first` and `second` for each kind.
 package struct TraceEvent {
     package let time: Moment
     package let kind: TraceKind
-    /// The machine; -1 if it is about none.
+    /// The machine's index; -1 if the event concerns no machine.
     package let node: Int
     package let first: UInt64
     package let second: UInt64
     package let text: String
-    /// Tells a message that was sent, with what becomes of it, from all others; 0 in other lines.
+    /// The number that links a sent message to its outcome; 0 for other events.
     package let message: UInt32
 
     package init(
@@ -42,7 +41,7 @@ package struct TraceEvent {
     }
 }
 
-/// A fault while it lasts.
+/// The duration and affected machines of a fault.
 package struct FaultBand {
     package let name: String
     package let machines: [Int]
@@ -55,10 +54,9 @@ package struct FaultBand {
 }
 
 extension TraceEvent {
-    /// The line as text.
     package var line: String { "\(time.seconds) \(content)" }
 
-    /// The line without its time.
+    /// The trace line without its timestamp.
     package var content: String {
         let machine = node < 0 ? "-" : "n\(node)"
         let number = message == 0 ? "" : " #\(message)"

@@ -1,60 +1,59 @@
-// Buggify.swift: named points at which a seed may let something unusual but allowed happen.
-// Belongs here: the points and counting. Elsewhere: where each stands (Node/). Never here: faults (Faults/).
-// Source: FoundationDB's BUGGIFY: rare paths are taken often, each seed another part of them. The points stand where
-// the simulator plays the operating system and the runtime, so that no switch for them is in the product.
+// Buggify.swift: named points at which a seed can trigger rare but legal behavior.
+// Belongs here: the points and their counters. Elsewhere: the call sites (Node/). Never here: faults (Faults/).
+// Source: FoundationDB's BUGGIFY: each seed exercises a different subset of rare paths frequently. The points are in
+// the simulated operating system and runtime, so production code contains no switches for them.
 
-/// A point at which something unusual may happen.
+/// A point at which the simulator can trigger rare but legal behavior.
 public enum BuggifyPoint: Int, CaseIterable, Sendable {
-    /// What is queued for the log is on the disk at once.
+    /// Queued log writes reach the disk immediately.
     case earlyFlush
-    /// A turn comes at once, and takes one thing alone.
+    /// A turn starts immediately, so it handles only the input that triggered it.
     case tinyTurn
-    /// A turn is taken though nothing came in.
+    /// A turn runs although there is no input.
     case spareTurn
-    /// A replica takes no more requests though it has room.
+    /// A replica rejects requests although its inbox is not full.
     case fullInbox
     /// A checkpoint begins before it is due.
     case earlyCheckpoint
-    /// A piece of a snapshot holds a single page.
+    /// A snapshot chunk holds a single page.
     case tinyPiece
-    /// A transfer of a snapshot breaks off.
+    /// A snapshot transfer is interrupted.
     case brokenTransfer
-    /// An event loop is late in taking what the replica has for it.
+    /// An event loop receives the replica's output late.
     case lateDelivery
-    /// A process starts with another election timeout than the others.
+    /// A process starts with an election timeout that differs from its peers'.
     case oddTimeout
     /// The client of a watch reads nothing for a while.
     case idleWatcher
 
-    /// As reports show it.
+    /// The name shown in reports.
     public var name: String { "\(self)" }
 }
 
-/// The points of one world.
+/// The enabled buggify points of one world, and their counters.
 public final class Buggify {
-    /// How often each point was visited while the seed had switched it on, in the order of the points.
+    /// How often each point was reached while enabled, indexed by raw value.
     public private(set) var visits = [Int](repeating: 0, count: BuggifyPoint.allCases.count)
-    /// How often something happened there.
+    /// How often each point fired, indexed by raw value.
     public private(set) var hits = [Int](repeating: 0, count: BuggifyPoint.allCases.count)
     private let points: [BuggifyPoint]
     private let probabilityPerMillion: UInt64
     private var random: RandomStream
-    /// The world is healed: nothing unusual happens any more.
+    /// Set once the world is healed; no point fires afterward.
     var isOver = false
 
-    /// No point is switched on.
+    /// Creates an instance with no points enabled.
     public convenience init() {
         self.init(points: [], probabilityPerMillion: 0, random: RandomStream(seed: 0, .process))
     }
 
-    /// - Parameter probabilityPerMillion: how often something happens at a visit, of a million.
     init(points: [BuggifyPoint], probabilityPerMillion: UInt64, random: RandomStream) {
         self.points = points
         self.probabilityPerMillion = probabilityPerMillion
         self.random = random
     }
 
-    /// Whether something unusual happens here and now.
+    /// Decides at random whether `point` fires on this visit.
     func fires(_ point: BuggifyPoint) -> Bool {
         guard !points.isEmpty, !isOver, points.contains(point) else { return false }
         visits[point.rawValue] += 1
@@ -63,7 +62,7 @@ public final class Buggify {
         return true
     }
 
-    /// A number for what happens at a point.
+    /// Draws a random parameter for a point that fired.
     func draw(_ range: ClosedRange<UInt64>) -> UInt64 { random.within(range) }
 
     /// Adds another run's counts.

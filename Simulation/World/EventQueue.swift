@@ -1,37 +1,35 @@
-// EventQueue.swift: what will happen, in the order in which it will.
-// Belongs here: the heaps. Never here: what an event does.
-// Invariant: events of the same moment happen in the order in which they were added.
-// The heaps move plain numbers only: what an event does stays in its slot.
+// EventQueue.swift: the priority queue of scheduled events.
+// Belongs here: the heaps. Never here: executing events.
+// Invariant: events with the same time run in insertion order. The heaps hold only integers; actions stay in slots.
 
-/// What an event does.
 enum EventAction {
     case closure(() -> Void)
-    /// What the process with this number does on its machine, if it still runs.
+    /// Runs a closure on the node's process with this number, unless that process has exited.
     case process(SimulatedNode, number: Int, (MemberProcess) -> Void)
-    /// A process looks whether it has waited long enough.
+    /// Wakes the process if its timer is due.
     case wake(SimulatedNode, number: Int)
-    /// A packet comes, if the connection is still the one that it was sent on.
+    /// Delivers a packet, unless the connection on which it was sent has been replaced.
     case arrival(Packet, Link, epoch: UInt32, isOutbound: Bool)
 }
 
-/// Events by time.
+/// Scheduled events, ordered by time.
 ///
-/// Those of the next moments lie in a heap of their own: most events come from there, and the many that wait for
-/// seconds, such as the ends of clients' patience, are not passed by each time.
+/// Most events are due soon and go into a separate small heap, so they avoid sifting past the many long timers, such as
+/// client timeouts.
 final class EventQueue {
-    /// What is due within this many microseconds, when it is added, is near.
+    /// Events due within this time of their insertion go into the `near` heap.
     private static let nearMicroseconds: UInt64 = 20_000
 
     private var near = EventHeap()
     private var far = EventHeap()
-    /// What events do, by their slots; nothing in those that are free.
+    /// The events' actions, indexed by slot; free slots are uninitialized.
     private var slots: UnsafeMutablePointer<EventAction>
-    /// The free slots, newest last.
+    /// A stack of the free slots.
     private var free: UnsafeMutablePointer<Int>
     private var capacity = 1024
     private var count = 0
     private var added: UInt64 = 0
-    /// The time of the event that was taken last.
+    /// The time of the most recently removed event.
     private var time: UInt64 = 0
 
     init() {
@@ -48,7 +46,6 @@ final class EventQueue {
         free.deallocate()
     }
 
-    /// When the next one happens.
     var nextTime: Moment? {
         guard count > 0 else { return nil }
         return Moment(microseconds: isNearFirst ? near.first.time : far.first.time)
@@ -69,7 +66,6 @@ final class EventQueue {
         if event.time <= time + Self.nearMicroseconds { near.add(event) } else { far.add(event) }
     }
 
-    /// Takes the next event; there has to be one.
     func removeFirst() -> EventAction {
         precondition(count > 0, "no event is left")
         let event = isNearFirst ? near.removeFirst() : far.removeFirst()
@@ -83,9 +79,8 @@ final class EventQueue {
         return (slots + slot).move()
     }
 
-    /// Lets go of all events.
     func removeAll() {
-        // What they hold may add others while it goes.
+        // Releasing an action can run deinitializers that schedule further events.
         while let event = near.removeLast() ?? far.removeLast() { _ = take(event.slot) }
     }
 
@@ -101,7 +96,7 @@ final class EventQueue {
     }
 }
 
-/// When events happen, the first on top.
+/// A min-heap of events, ordered by time and then by insertion order.
 private struct EventHeap {
     struct Event {
         let time: UInt64
@@ -114,7 +109,7 @@ private struct EventHeap {
         }
     }
 
-    /// Children of a place: with more of them than two the heap is less deep, and they lie side by side.
+    /// Children per node; a 4-ary heap is shallower than a binary heap, and siblings are adjacent in memory.
     private static let arity = 4
 
     private var events = UnsafeMutablePointer<Event>.allocate(capacity: 256)
@@ -125,7 +120,7 @@ private struct EventHeap {
 
     var isEmpty: Bool { count == 0 }
 
-    /// The next one; there has to be one.
+    /// The earliest event; the heap must not be empty.
     var first: Event { events[0] }
 
     mutating func add(_ event: Event) {
@@ -148,14 +143,13 @@ private struct EventHeap {
         return first
     }
 
-    /// Takes any event; nil if there is none.
+    /// Removes an arbitrary event; returns nil if the heap is empty.
     mutating func removeLast() -> Event? {
         guard count > 0 else { return nil }
         count -= 1
         return events[count]
     }
 
-    /// Puts an event where it belongs, beginning at the top.
     private mutating func siftDown(_ event: Event) {
         var position = 0
         while true {

@@ -1,9 +1,9 @@
-// Invariants+Bounds.swift: what a member keeps in memory stays within its bounds.
-// Belongs here: counts that the member has anyway, after each turn. Never here: the bounds (ReplicaLimits, LogOptions).
+// Invariants+Bounds.swift: checks that a member's queues and caches stay within their limits.
+// Belongs here: checking a member's counters after each turn. Never here: the limits (ReplicaLimits, LogOptions).
 // Source: Architecture.md, "Invariants", 10.
 //
-// Worlds are too small to fill most queues. So what is empty must also count no bytes: a sum that only grows would
-// refuse everything one day.
+// Simulations are too small to fill most queues, so an empty queue must also report zero bytes. This catches a leaking
+// byte counter, which would eventually reject every request.
 
 @testable import Calls
 
@@ -21,8 +21,8 @@ extension Invariants {
     func checkMemory(_ process: MemberProcess) {
         guard let limits = world.setup.memoryLimits else { return }
         let (budget, clients) = (process.settings.memory, process.clientMemory)
-        // Each loop may have begun one step of its watches and one of a list when the memory ran out. That of a
-        // list fills one part, and allocates the next.
+        // Each event loop may have started one watch step and one list step when memory ran out. A list step fills one
+        // part of the response and allocates the next.
         let excess =
             process.loops.count
             * (budget.watchStepBytes(loops: process.loops.count) + 2 * RangeLimits.partBytes)
@@ -32,7 +32,7 @@ extension Invariants {
                 "\(process.node.name) holds \(clients.usedBytes) bytes for clients, of \(clients.capacity)"
             )
         }
-        // A leader may have a batch in flight that it made before it knew this member's limit.
+        // A leader may have a batch in flight that it built before it learned this member's limit.
         let batchBytes = MemoryBudget(limitBytes: Int(limits.upperBound)).batchPageBytes
         let versionBytes = process.store.pages.overlayBytes
         if versionBytes > budget.versionBytes + batchBytes / 4 * 5 {
@@ -43,7 +43,7 @@ extension Invariants {
         }
     }
 
-    /// What a replica has too much of.
+    /// Describes the limit that a replica exceeds; nil if there is none.
     private func excess(_ replica: Replica) -> String? {
         let count = replica.backlog.count
         let bytes = replica.backlog.byteCount
@@ -51,12 +51,12 @@ extension Invariants {
         var countMax = ReplicaLimits.queuedRequestsMax + ReplicaLimits.highPriorityRequestsReserve
         let forwardedMax = ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedHighPriorityReserve
         if replica.tip == nil {
-            // What no leader took comes back, however many wait.
+            // Forwarded and postponed requests that no leader accepted return to the backlog, even if it is full.
             countMax += forwardedMax + ReplicaLimits.postponedRequestsMax
         } else if count > 1,
             bytes > ReplicaLimits.queuedBytesMax + ReplicaLimits.highPriorityBytesReserve
         {
-            // One alone always fits.
+            // A single request may exceed the byte limit.
             return "\(bytes) bytes of pending requests"
         }
         if count > countMax { return "\(count) pending requests" }
@@ -73,14 +73,14 @@ extension Invariants {
         return "\(replica.inFlight.count) uncommitted batches"
     }
 
-    /// What a store has too much of.
+    /// Describes the limit that a store exceeds; nil if there is none.
     private func excess(_ store: OpenedStore) -> String? {
         let log = store.log
         let waiting = log.lastTicket.rawValue - log.savedTicket.rawValue
         if waiting == 0, log.queuedBytes != 0 {
             return "\(log.queuedBytes) bytes queued for the log, but all are persisted"
         }
-        // One call alone always fits.
+        // A single log write may exceed the byte limit.
         if waiting > 1, log.queuedBytes > log.options.queueBytesMax {
             return "\(log.queuedBytes) bytes queued for the log"
         }

@@ -1,24 +1,24 @@
-// Invariants+Elections.swift: who may lead and with which log, changes of the members, files after a start.
-// Belongs here: rules that look at one moment of a member's life. Never here: the records (Invariants.swift).
-// Source: Raft paper sections 5.2 (election), 5.4.3 (leader completeness) and 6; thesis section 4.1 (one change at
-// a time). What clients see of a mistake in these depends on luck.
+// Invariants+Elections.swift: checks elections, membership changes, and the database file after a start.
+// Belongs here: checks made at specific events of a member. Never here: the recorded history (Invariants.swift).
+// Source: Raft paper sections 5.2 (election), 5.4.3 (leader completeness) and 6; thesis section 4.1 (one change at a
+// time). Violations of these rules only occasionally become visible to clients.
 
 @testable import Member
 @testable import Raft
 import Storage
 
-/// Whether election timeouts are drawn anew, or are always the same.
+/// Detects election timeouts that are not randomized.
 struct TimeoutSample {
     private var first: Int?
     private var differs = false
     private var newestTerm: Term = .zero
-    /// Terms in which somebody campaigned.
+    /// The number of terms in which any member campaigned.
     private(set) var elections = 0
 
-    /// So many elections with one and the same timeout are no chance: there are ten to draw from, or more.
+    /// This many elections with the same timeout cannot be a coincidence, given at least ten possible values.
     static let electionsMax = 25
 
-    /// Takes what a member waits for; false if that is what all have waited for all the time.
+    /// Records a member's election timeout; returns false if all timeouts were equal for `electionsMax` elections.
     mutating func record(_ timeout: Int, term: Term) -> Bool {
         if first == nil { first = timeout }
         differs = differs || timeout != first
@@ -31,10 +31,10 @@ struct TimeoutSample {
 }
 
 extension Invariants {
-    /// A new leader was elected by a quorum of its members, and has what was committed in earlier terms.
+    /// Checks that a new leader was elected by a quorum and has every entry committed in earlier terms.
     func checkElection(_ process: MemberProcess) {
         let node = process.replica.node
-        // It may have heard of a change in the turn in which it won.
+        // The leader may have learned of a membership change in the turn in which it won.
         let isElected = [records[process.node.machine].campaignMembership ?? node.membership, node.membership]
             .contains { JointQuorum($0).isMet { votedFor(node, $0) } }
         if !isElected {
@@ -50,7 +50,7 @@ extension Invariants {
                 + "committed in an earlier term")
     }
 
-    /// Whether a voter has granted its vote; one that was replaced since is believed.
+    /// Whether a voter voted for the leader; a voter that has since been replaced is assumed to have done so.
     private func votedFor(_ leader: RaftNode, _ voter: MemberID) -> Bool {
         if voter == leader.id { return true }
         guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine) else {
@@ -60,7 +60,7 @@ extension Invariants {
         return records[machine].votes.last { $0.term == term }?.candidate == leader.id.rawValue
     }
 
-    /// The newest entry that was committed in terms before one.
+    /// Returns the highest index committed in any term before `term`.
     private func lastCommitted(before term: UInt64) -> UInt64? {
         commitsByTerm.last { $0.term < term }?.index
     }
@@ -73,7 +73,7 @@ extension Invariants {
         return Self.hash(node.entry(at: LogIndex(index))) == committed.hash
     }
 
-    /// A change of the members begins only when the one before is committed.
+    /// Checks that a membership change starts only after the previous one is committed.
     func checkChange(_ process: MemberProcess) {
         let machine = process.node.machine
         let node = process.replica.node
@@ -91,7 +91,7 @@ extension Invariants {
         records[machine].change = index > node.memoryBase.index ? node.entry(at: index).id : nil
     }
 
-    /// Those that campaigned against each other do so with other timeouts the next time (paper section 5.2).
+    /// Checks that election timeouts are randomized, which resolves split votes (Raft paper section 5.2).
     func checkTimeout(_ process: MemberProcess) {
         let (timeout, term) = (process.replica.node.electionTimeout, process.replica.node.term)
         guard !timeouts.record(timeout, term: term) else { return }
@@ -101,7 +101,7 @@ extension Invariants {
         )
     }
 
-    /// A store that opens has a whole file, or knows which pages of it are not: the disk has lost no bytes.
+    /// Checks that a newly opened store has no corrupt pages; called only if no corruption was injected into the file.
     func checkFile(_ process: MemberProcess) {
         do throws(StorageError) {
             let pages = process.store.pages

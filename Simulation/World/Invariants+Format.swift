@@ -1,11 +1,11 @@
 // Invariants+Format.swift: the rules of the format version and of encoded values.
-// Belongs here: what must hold of them. Never here: whether clients read the right values (Checkers/).
+// Belongs here: checks of the stored data. Never here: whether clients read the right values (Checkers/).
 
 @testable import Member
 @testable import Storage
 
 extension Invariants {
-    /// Until every member has restarted with the new release, none has a format after 1.
+    /// Checks that no member uses a format above 1 until every member has restarted with the new release.
     func checkFormat(_ process: MemberProcess) {
         guard world.setup.isUpgraded, process.status.format > .plain else { return }
         for node in world.nodes where node.starts == 1 {
@@ -16,7 +16,7 @@ extension Invariants {
         }
     }
 
-    /// Every stored value can be decoded, and every base will be removed once no version needs it.
+    /// Checks that every stored value decodes, and that every base will be removed once no version needs it.
     func checkValues(_ process: MemberProcess) throws(StorageError) {
         let lost = try LoopStore(pages: process.store.pages) { _ in }.read {
             (reader, _) throws(StorageError) in

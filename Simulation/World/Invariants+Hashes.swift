@@ -1,6 +1,6 @@
-// Invariants+Hashes.swift: at the end all members answer HashKV alike, and as their keys have it, and compactions have
-// left nothing behind.
-// Belongs here: asking the members, reading their keys. Never here: the format (Checkers/ContentHash.swift).
+// Invariants+Hashes.swift: final checks that HashKV agrees across members and with the keys, and that compaction left
+// no obsolete rows.
+// Belongs here: querying members, reading their keys. Never here: the hash format (Checkers/ContentHash.swift).
 // Source: Architecture.md, "Invariants", 5; Rules.md C3, M6.
 
 @testable import Etcd
@@ -9,10 +9,10 @@
 @testable import Storage
 
 extension Invariants {
-    /// Compares the hashes that members give for the newest revision; all stand at the same entry.
+    /// Compares the members' hashes of the newest revision; all members must have applied the same entry.
     ///
-    /// Where pages are equal a wrong hash is wrong everywhere. So one member hashes as if all but the newest had been
-    /// compacted away, too: that is told by its live keys.
+    /// Members with identical pages would agree on a wrong hash too. So one member also hashes as if it were compacted
+    /// to the newest revision, and that result is compared with a hash computed from its live keys.
     func checkHashes() throws(StorageError) {
         try awaitCompaction()
         guard world.failure == nil, let first = world.activeNodes.first?.process,
@@ -20,7 +20,7 @@ extension Invariants {
         else { return }
         try checkValues(first)
         let revision = world.finalRevision
-        // One member's context for all: then the headers are the same.
+        // Use the same context for all members, so that the response headers are identical.
         let expected = try first.hashKV(at: revision, context)
         for node in world.activeNodes.dropFirst() {
             guard let response = try node.process?.hashKV(at: revision, context), response != expected
@@ -40,7 +40,7 @@ extension Invariants {
                 "hash of the content",
                 "HashKV of \(first.node.name) at revision \(revision) does not match its keys")
         }
-        // HashKV passes over what should be gone, and all members have the same of it.
+        // HashKV skips rows that compaction should have removed, so leftovers need their own check.
         guard let left = try first.compactedRows(), left.changes != left.keys || left.deletions > 0
         else { return }
         world.fail(
@@ -49,14 +49,14 @@ extension Invariants {
                 + "\(left.keys) keys, and \(left.deletions) rows of keys deleted before it")
     }
 
-    /// Waits until the leader has removed what was compacted away, and all members stand at the same entry again.
+    /// Waits until the leader has removed all compacted rows and the members have converged again.
     private func awaitCompaction() throws(StorageError) {
         var last: [Int64]?
         var limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
         while world.failure == nil {
             let next = try world.activeNodes.first?.process?.compactionProgress()
             if next == nil, world.isConverged { return }
-            // However little is done at a time, it gets on.
+            // Any progress, however small, extends the deadline.
             if next != last {
                 last = next
                 limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
@@ -71,20 +71,18 @@ extension Invariants {
     }
 }
 
-/// What compactions have left up to the compacted revision.
+/// Counts of the rows that remain at or below the compacted revision.
 private struct CompactedRows {
-    /// Changes after which a key was there.
+    /// Changes other than deletions.
     let changes: Int64
-    /// Rows of keys that were deleted before that revision.
+    /// Tombstones from before the compacted revision.
     let deletions: Int64
-    /// Keys that a read at that revision finds.
+    /// Keys visible to a read at the compacted revision.
     let keys: Int64
 }
 
 extension MemberProcess {
-    /// The server's answer to HashKV.
-    ///
-    /// - Parameter isCompacted: as if the revision were the compacted one.
+    /// Returns the encoded HashKV response; `isCompacted` hashes as if the store were compacted to `revision`.
     fileprivate func hashKV(
         at revision: Int64, _ context: LoopContext, isCompacted: Bool = false
     ) throws(StorageError) -> [UInt8] {
@@ -98,7 +96,7 @@ extension MemberProcess {
         }
     }
 
-    /// Where the compaction that is under way goes on, and how many changes are left; nil if none is.
+    /// Returns the running compaction's cursor and the number of stored changes; nil if no compaction is running.
     fileprivate func compactionProgress() throws(StorageError) -> [Int64]? {
         try LoopStore(pages: store.pages) { _ in }.read {
             (reader, _) throws(StorageError) -> [Int64]? in
@@ -108,7 +106,7 @@ extension MemberProcess {
         }
     }
 
-    /// What is left of the history up to the compacted revision; nil on a store never compacted.
+    /// Counts the history that remains up to the compacted revision; nil if the store was never compacted.
     fileprivate func compactedRows() throws(StorageError) -> CompactedRows? {
         try LoopStore(pages: store.pages) { _ in }.read {
             (reader, view) throws(StorageError) -> CompactedRows? in
@@ -132,7 +130,7 @@ extension MemberProcess {
         }
     }
 
-    /// The hash of the live keys, as the index of keys has them.
+    /// Hashes the live keys as read from the key index.
     fileprivate func contentHash() throws(StorageError) -> UInt32 {
         var live = try liveKeys().live
         live.sort { $0.revision < $1.revision }

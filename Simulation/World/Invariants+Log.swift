@@ -1,25 +1,25 @@
-// Invariants+Log.swift: logs that are alike in one entry are alike before it, and a leader's log only grows.
-// Belongs here: what logs get, committed or not. Never here: that committed entries stay (Invariants.swift).
+// Invariants+Log.swift: checks Raft's Log Matching and Leader Append-Only properties.
+// Belongs here: all appended entries, committed or not. Never here: stability of committed entries (Invariants.swift).
 // Source: Raft paper figure 3 (log matching, leader append-only) and section 5.3.
 
 import Raft
 
 @testable import Member
 
-/// Every entry that any log has had.
+/// Every entry ever seen in any member's log.
 struct KnownEntries {
     private struct Known {
-        /// The term of the entry before it.
+        /// The term of the preceding entry.
         let previous: Term
         let hash: UInt64
     }
 
-    /// Looked up only.
+    /// Never iterated, because dictionary order would break determinism.
     private var entries: [EntryID: Known] = [:]
 
-    /// Takes what a log has behind a place; returns the first entry that some log has behind another one.
+    /// Records a log's entries after `start`; returns the first that had a different predecessor in another log.
     ///
-    /// To compare the terms before both is enough: what comes before these was compared when it came.
+    /// Comparing the predecessors' terms suffices, because earlier entries were checked when they were recorded.
     mutating func record(_ node: RaftNode, after start: LogIndex) -> EntryID? {
         var previous = node.entryID(at: start)
         while previous.index < node.last.index {
@@ -34,14 +34,14 @@ struct KnownEntries {
         return nil
     }
 
-    /// Whether an entry is what the first log got that had it.
+    /// Whether an entry's hash matches the first recorded copy with the same index and term.
     func isUnchanged(_ entry: Entry, hash: UInt64) -> Bool {
         entries[entry.id].map { $0.hash == hash } ?? true
     }
 }
 
 extension Invariants {
-    /// Looks at what a member's log has got since the last look; its record still has the commit index of then.
+    /// Checks the entries appended since the last check; call it before updating the record's commit index.
     func checkLog(_ process: MemberProcess) {
         let machine = process.node.machine
         let previous = records[machine].end
@@ -56,7 +56,7 @@ extension Invariants {
                 "\(process.node.name) leads in term \(node.term.rawValue) and truncated or replaced entry "
                     + "\(previous.index.rawValue) of its log")
         }
-        // Behind a cut only what was committed before is known to be as it was.
+        // After a truncation, only previously committed entries are known to be unchanged.
         let same = isKept ? previous.index : min(LogIndex(records[machine].commit), node.last.index)
         guard let found = known.record(node, after: max(same, node.memoryBase.index)) else { return }
         world.fail(
@@ -67,12 +67,12 @@ extension Invariants {
 }
 
 extension RaftNode {
-    /// The ID of an entry in memory, or of the last one that is there no more.
+    /// Returns the ID of an entry in memory, or of the last entry evicted from memory.
     fileprivate func entryID(at index: LogIndex) -> EntryID {
         index == memoryBase.index ? memoryBase : entry(at: index).id
     }
 
-    /// Whether an entry is in the log; one that is no longer in memory was applied, and so is.
+    /// Whether the log contains an entry; entries evicted from memory were applied, so they count as present.
     fileprivate func has(_ id: EntryID) -> Bool {
         guard id.index <= last.index else { return false }
         return id.index < memoryBase.index || entryID(at: id.index) == id

@@ -1,7 +1,6 @@
-// Invariants.swift: what must hold after every step, over all members and all their restarts.
-// Belongs here: safety of what is committed, and of the pages. Elsewhere: +Log (what logs get), +Elections (who may
-// lead, changes of members), +Bounds (what is kept in memory), +Hashes (HashKV at the end).
-// Never here: what clients see (Checkers/).
+// Invariants.swift: the safety properties checked after every step, across all members and restarts.
+// Belongs here: safety of committed entries and of pages. Elsewhere: Invariants+Log.swift, Invariants+Elections.swift,
+// Invariants+Bounds.swift, Invariants+Hashes.swift. Never here: client-visible behavior (Checkers/).
 // Source: Raft paper figure 3; Architecture.md, "Invariants", 1, 2 and 5.
 
 import Raft
@@ -10,32 +9,32 @@ import Storage
 @testable import Etcd
 @testable import Member
 
-/// Watches all members; the first broken rule ends the run.
+/// Checks the invariants of all members; the first violation ends the run.
 final class Invariants {
-    /// What a member has promised or shown, over all its processes.
+    /// The promises and observed state of one member, across its restarts.
     struct Record {
         var member: UInt64 = 0
-        /// Whom it voted for, by term, newest last.
+        /// The member's votes, newest last.
         var votes: [(term: UInt64, candidate: UInt64)] = []
-        /// The newest entry it has said to be on its disk, and in which term it said so.
+        /// The highest index that the member acknowledged as durable, and the term of that acknowledgment.
         var acknowledged: (term: UInt64, index: UInt64) = (0, 0)
-        /// The term it was last seen to lead in, the commit it began that with, and who voted in its look before,
-        /// since which entry.
+        /// The member's latest term as leader, its commit index at the start of that term, and its membership at the
+        /// previous check with that membership's log index.
         var leading: (term: UInt64, from: UInt64, membership: Membership?, since: LogIndex) =
             (0, 0, nil, .zero)
-        /// The members among whom it campaigned when it was last seen to.
+        /// The membership at the time the member was last seen campaigning.
         var campaignMembership: Membership?
-        /// The newest entry of its log that changes the members, if it was seen before it was committed.
+        /// The newest membership change in the member's log, if it was still in memory when first seen.
         var change: EntryID?
-        /// Of the running process.
+        /// The term of the running process; this and the following fields reset on restart.
         var term: UInt64 = 0
         var commit: UInt64 = 0
         var applied: UInt64 = 0
         var authRevision: UInt64 = 0
-        /// The last entry of its log when that was looked at last.
+        /// The last log entry at the previous check.
         var end = EntryID.zero
         var checked: UInt64 = 0
-        /// The entry whose pages were looked at last.
+        /// The log index at which the pages were last checked.
         var pages: UInt64 = 0
     }
 
@@ -46,20 +45,18 @@ final class Invariants {
 
     unowned(unsafe) let world: World
     var records: [Record] = []
-    /// Who led, by term; looked up only.
+    /// The leader of each term; never iterated, because dictionary order would break determinism.
     private var leaders: [UInt64: UInt64] = [:]
-    /// What is committed, by index.
+    /// The hashes of committed entries, by log index.
     private(set) var entries: [CommittedHash?] = []
     private var pages: [CommittedHash?] = []
-    /// The newest entry known to be committed.
+    /// The highest index known to be committed.
     private(set) var newest: UInt64 = 0
-    /// The newest entry that was committed in each term, in the order in which that was seen.
+    /// The highest index committed in each term, in order of observation.
     private(set) var commitsByTerm: [(term: UInt64, index: UInt64)] = []
-    /// What logs have had.
     var known = KnownEntries()
-    /// Election timeouts that were drawn.
     var timeouts = TimeoutSample()
-    /// What was committed when members asked leaders for read indexes; looked up only.
+    /// The highest committed index when each read index request was sent; never iterated, for determinism.
     private var commitAtReadRequest: [ReadContext: UInt64] = [:]
 
     init(world: World) {
@@ -68,7 +65,7 @@ final class Invariants {
 
     // MARK: events
 
-    /// A process has opened its store.
+    /// Checks that a process that has just opened its store kept its term and its acknowledged entries.
     func started(_ process: MemberProcess) {
         let machine = process.node.machine
         let member = process.node.identity.memberID
@@ -86,8 +83,8 @@ final class Invariants {
         records[machine].pages = 0
         let corruptFiles = process.node.disk.corruptFiles
         if !corruptFiles.contains(where: { $0.contains("/db") }) { checkFile(process) }
-        // Only the log remembers what was promised. A founder without data promises nothing until it is confirmed;
-        // what it had promised before it lost its disk stays on record.
+        // Votes and acknowledgments are persisted only in the log, so skip a corrupt log. An initial member without
+        // data takes no part in Raft until its peers confirm it; its promises from before a disk loss stay on record.
         guard !corruptFiles.contains(where: { $0.contains("/log/") }),
             !process.settings.isUnconfirmedInitialMember
         else { return }
@@ -110,7 +107,7 @@ final class Invariants {
         }
     }
 
-    /// A member sends a message.
+    /// Records and checks a message that a member sends.
     func check(at message: Message, of node: SimulatedNode) {
         let term = message.term.rawValue
         switch message.body {
@@ -126,7 +123,7 @@ final class Invariants {
         }
     }
 
-    /// A leader says from which entry on a read sees all that was committed before it was asked for.
+    /// Checks that a read index covers every entry that was committed before it was requested.
     private func check(at index: LogIndex, for context: ReadContext, _ node: SimulatedNode) {
         guard let committed = commitAtReadRequest.removeValue(forKey: context), index.rawValue < committed else {
             return
@@ -148,7 +145,7 @@ final class Invariants {
         )
     }
 
-    /// A member has taken a turn.
+    /// Checks a member after each of its turns.
     func check(at process: MemberProcess) {
         world.noteShortage(of: process)
         world.noteCompaction(by: process)
@@ -203,14 +200,14 @@ final class Invariants {
         if process.replica.node.role == .candidate {
             records[machine].campaignMembership = process.replica.node.membership
         }
-        // A term that it was seen to lead in before was looked at then.
+        // Each leadership term is checked only when it is first observed.
         guard process.replica.node.role == .leader, records[machine].leading.term != term else {
             return
         }
         let member = process.node.identity.memberID
         guard let known = leaders[term] else {
             leaders[term] = member
-            // A candidate's vote for itself binds it once it counts, not when it asks for others'.
+            // A candidate's vote for itself is binding only once it wins, not when it requests votes.
             vote(process.node, term, for: member)
             return checkElection(process)
         }
@@ -220,7 +217,7 @@ final class Invariants {
             "\(known.idText) and \(member.idText) both lead in term \(term)")
     }
 
-    /// A leader commits what a quorum of its members has, and begins with an entry of its own term.
+    /// Checks that a leader commits only entries of its own term that a quorum has stored.
     private func checkCommitQuorum(_ process: MemberProcess) {
         let machine = process.node.machine
         guard process.replica.node.role == .leader else { return }
@@ -232,7 +229,7 @@ final class Invariants {
             records[machine].leading.since = process.replica.node.membershipIndex
         }
         guard records[machine].leading.term == term else {
-            // In the turn in which it won it may have been a follower that heard of a commit.
+            // In the turn in which it won, the member may have advanced its commit index while still a follower.
             records[machine].leading.term = term
             records[machine].leading.from = commit.rawValue
             return
@@ -260,7 +257,7 @@ final class Invariants {
         )
     }
 
-    /// Whether a voter has said to have what a leader commits; one that was replaced since is believed.
+    /// Whether a voter acknowledged the leader's commit index; a voter that has since been replaced counts as yes.
     private func has(_ voter: MemberID, _ leader: MemberProcess) -> Bool {
         let term = leader.replica.node.term.rawValue
         let commit = leader.replica.node.commit
@@ -288,7 +285,7 @@ final class Invariants {
             let entry = replica.node.entry(at: LogIndex(index))
             let hash = Self.hash(entry)
             world.trace.mix(hash)
-            // The first member that has it committed is compared with what logs got, the others with that member.
+            // Compare the first committed copy with the entry as first appended, and later copies with that first one.
             if index > committedBefore, !known.isUnchanged(entry, hash: hash) {
                 world.fail(
                     "log matching",
@@ -307,7 +304,7 @@ final class Invariants {
     private func noteCommitted(_ index: UInt64, in term: UInt64) {
         guard index > newest else { return }
         newest = index
-        // Terms seldom change: one place for each is enough.
+        // Keep one element per term.
         if commitsByTerm.last?.term == term { commitsByTerm.removeLast() }
         commitsByTerm.append((term, index))
     }
@@ -333,10 +330,10 @@ final class Invariants {
         }
     }
 
-    /// The hash of all pages at an entry; nil if no member was seen there.
+    /// Returns the database hash at a log index; nil if no member was observed at that index.
     func hash(at index: UInt64) -> UInt64? { index < pages.count ? pages[Int(index)]?.hash : nil }
 
-    /// Whether all pages together had a hash at any entry at which a member was seen.
+    /// Whether any member was ever observed with this database hash.
     func hadState(at databaseHash: UInt64) -> Bool {
         pages.reversed().contains { $0?.hash == databaseHash }
     }

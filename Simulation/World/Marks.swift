@@ -1,10 +1,10 @@
-// Marks.swift: what a batch of seeds should have seen at least once.
-// Belongs here: the marks and counting. Never here: what must always hold (Invariants.swift).
-// A mark that a long batch never reaches tells of faults or load that are too weak, or of dead code.
+// Marks.swift: coverage marks, the events that a batch of seeds should reach at least once.
+// Belongs here: the marks and their counters. Never here: invariants (Invariants.swift).
+// A mark that a long batch never reaches indicates weak faults, a weak workload or dead code.
 
 @testable import Member
 
-/// Something that should sometimes happen.
+/// An event that some runs are expected to reach.
 public enum Mark: Int, CaseIterable, Sendable {
     case leaderElected, leadershipMoved, requestForwarded, checkpointWritten, snapshotFetched
     case snapshotInstalled, snapshotBrokenOff, stagingNotSaved, removedMemberTold, stoppedOnBadDisk
@@ -16,31 +16,29 @@ public enum Mark: Int, CaseIterable, Sendable {
     case loggedIn, accessGranted, accessRefused
     case txnSucceeded, txnFailed, learnerPromoted, logTruncated
     case quotaUsedUp, backupTaken, answerInParts, compactedByItself
-    /// A machine with an etcd member's data began with the pages that were agreed on, or had to fetch them later.
+    /// A machine migrating from etcd started with the agreed pages, or had to fetch them later.
     case takenOver, takenOverLate
-    /// A machine without data got a place in the cluster; a member beyond the declared number left; the
-    /// cluster was founded though a machine had lost its disk meanwhile.
+    /// A machine joined automatically; a surplus member left; a machine lost its disk during bootstrap.
     case joinedByItself, leftBeyond, foundedAnew
-    /// A compaction was answered once its rows were gone.
+    /// A physical compaction responded after its rows were removed.
     case rowsAwaited
-    /// An event loop lagged so far behind that it was sent to the history for events.
+    /// An event loop lagged so far that it had to read events from the history.
     case loopPassedOver
-    /// A leader's process died, and in less than an election timeout another member took a write: its closed
-    /// connections told the others at once.
+    /// A killed leader was replaced in less than an election timeout, because peers saw its connections close.
     case replacedWithinTimeout
-    /// A member that began and heard of no quorum let clients in after a while.
+    /// A starting member that reached no quorum began serving clients after a delay.
     case servedWithoutQuorum
 
-    /// As reports show it.
+    /// The name shown in reports.
     public var name: String { "\(self)" }
 }
 
-/// Counts marks.
+/// Counts how often each coverage mark is reached.
 public final class Marks {
-    /// How often each was reached, in the order of the marks.
+    /// How often each mark was reached, indexed by raw value.
     public private(set) var counts = [Int](repeating: 0, count: Mark.allCases.count)
 
-    /// Nothing counted yet.
+    /// Creates counters that are all zero.
     public init() {}
 
     func reach(_ mark: Mark) { counts[mark.rawValue] += 1 }

@@ -6,7 +6,6 @@ import Raft
 
 /// A deterministic stream of pseudorandom numbers.
 public struct RandomStream: Sendable {
-    /// What a stream decides.
     enum Purpose: UInt64, Sendable {
         case swarm = 1
         case network, disk, process, clients, faults, node
@@ -14,37 +13,37 @@ public struct RandomStream: Sendable {
 
     private var generator: SeededGenerator
 
-    /// The stream of a purpose; `number` tells apart several of the same.
+    /// Derives the stream for a purpose; `number` distinguishes several streams with the same purpose.
     init(seed: UInt64, _ purpose: Purpose, number: UInt64 = 0) {
         var root = SeededGenerator(seed: seed ^ purpose.rawValue &* 0xD6E8_FEB8_6659_FD93)
         generator = SeededGenerator(seed: root.next() ^ number &* 0xA24B_AED4_963E_E407)
     }
 
-    /// Any number.
+    /// Returns a uniformly random 64-bit value.
     public mutating func next() -> UInt64 { generator.next() }
 
-    /// A number below `bound`.
+    /// Returns a random number in `0..<bound`.
     public mutating func below(_ bound: Int) -> Int {
         Int(generator.next(below: UInt64(bound)))
     }
 
-    /// A number of a closed range.
+    /// Returns a random number in `range`.
     public mutating func within(_ range: ClosedRange<UInt64>) -> UInt64 {
         let width = range.upperBound - range.lowerBound
         return range.lowerBound + (width == 0 ? 0 : generator.next(below: width + 1))
     }
 
-    /// True in so many of a million cases; draws nothing if there is nothing to decide.
+    /// Returns true with the given probability; a probability of 0 does not advance the stream.
     mutating func chance(perMillion: UInt64) -> Bool {
         perMillion > 0 && generator.next(below: 1_000_000) < perMillion
     }
 
-    /// True in so many of a hundred cases.
+    /// Returns true with the given probability in percent.
     public mutating func chance(percent: UInt64) -> Bool {
         percent > 0 && generator.next(below: 100) < percent
     }
 
-    /// A duration about a mean, mostly shorter, now and then much longer: up to 64 times.
+    /// Returns a heavy-tailed duration: usually below `mean`, occasionally scaled by up to 64.
     public mutating func heavyTail(mean: UInt64) -> UInt64 {
         guard mean > 0 else { return 0 }
         var scale = mean
@@ -56,12 +55,12 @@ public struct RandomStream: Sendable {
         return scale / 4 + generator.next(below: max(1, scale))
     }
 
-    /// One element of an array; nil of an empty one.
+    /// Returns a random element; nil if the array is empty.
     public mutating func pick<Element>(_ elements: [Element]) -> Element? {
         elements.isEmpty ? nil : elements[below(elements.count)]
     }
 
-    /// The elements in another order.
+    /// Returns the elements shuffled.
     public mutating func reordered<Element>(_ elements: [Element]) -> [Element] {
         var result = elements
         guard result.count > 1 else { return result }

@@ -1,23 +1,19 @@
-// Trace.swift: what happened, as a number always and as text on demand.
-// Belongs here: the lines that are kept, the hash. Never here: pictures (Report/Picture.swift).
+// Trace.swift: the event trace of a run, always as a hash and optionally as text.
+// Belongs here: the retained lines, the hash. Never here: timelines (Report/Picture.swift).
 
-/// The record of a run.
 final class Trace {
-    /// The hash of every event so far, of every byte that was sent, and of all that was committed: equal for equal
-    /// runs.
+    /// The hash of all events, sent bytes and committed entries so far; identical runs have identical hashes.
     private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    /// The number of the message that was sent last; 0 while nobody reads the lines.
+    /// The number of the last message sent; stays 0 unless lines are formatted.
     private(set) var newestMessage: UInt32 = 0
-    /// Whether lines are kept.
     let keepsLines: Bool
-    /// Whether lines are kept, or told: if not, none is made.
+    /// Whether lines are retained or passed to `onLine`; otherwise none are formatted.
     let isRead: Bool
-    /// Told each line as it comes, if anybody wants that.
     private let onLine: ((String) -> Void)?
-    /// The newest lines; older ones are dropped beyond the bound.
+    /// The newest lines; the older half is dropped when `linesMax` is reached.
     private(set) var lines: [TraceEvent] = []
 
-    /// Lines kept: about 100 MB.
+    /// The maximum number of retained lines, about 100 MB.
     static let linesMax = 1_000_000
 
     init(keepsLines: Bool, onLine: ((String) -> Void)? = nil) {
@@ -42,7 +38,7 @@ final class Trace {
                 message: kind == .message ? newestMessage : 0))
     }
 
-    /// Adds a line that is not part of the hash: for what follows from bytes and times that are.
+    /// Adds a line without hashing it, for events that follow from data already in the hash.
     func add(_ event: TraceEvent) {
         onLine?(event.line)
         guard keepsLines else { return }
@@ -50,14 +46,13 @@ final class Trace {
         lines.append(event)
     }
 
-    /// Counts a number that is worth no line.
+    /// Mixes a value into the hash without adding a line.
     @inline(__always)
     func mix(_ value: UInt64) {
         hash = (hash ^ value) &* 0x9E37_79B9_7F4A_7C15
         hash ^= hash >> 29
     }
 
-    /// Makes bytes count.
     func mix(_ bytes: [UInt8]) {
         mix(UInt64(bytes.count))
         bytes.withUnsafeBytes { all in

@@ -1,29 +1,29 @@
-// World+Checks.swift: whose word ends a run, and what judges have to know of the world.
-// Belongs here: asking the harness' checks. Elsewhere: World+Phases.swift (when all is judged). Never here: rules
+// World+Checks.swift: selects which checks can fail a run, and collects the facts that checkers need.
+// Belongs here: running the harness's checks. Elsewhere: World+Phases.swift (when checks run). Never here: the rules
 // (Invariants.swift, Checkers/).
 
 @testable import Member
 @testable import Storage
 
-/// Whose word ends a run.
+/// The set of checks that can fail a run.
 public enum CheckScope: Sendable {
     /// Every rule of the simulator, and the checks of the harness.
     case all
-    /// The same but for what clients saw: the history is not whole where some write past `ClientGroup.run`.
+    /// Every check except those of the client history, which is incomplete if writes bypass `ClientGroup.run`.
     case allButHistory
-    /// The checks of the harness alone: so it shows whether they find a planted bug.
+    /// Only the harness's checks, to test whether they detect a planted bug.
     case ownChecks
 }
 
 extension World {
-    /// Lets the harness judge what members hold.
+    /// Runs the harness's checks on the members' final contents.
     func runHarnessChecks(_ contents: [FinalContent]) {
         for check in checks {
             if let found = check(self, contents) { conclude(with: found) }
         }
     }
 
-    /// When the client learned what breaks a rule that is judged at the end; nil if no call did.
+    /// Returns when the last operation involved in a violation completed; nil if no operation is involved.
     func moment(of violation: Violation) -> Moment? {
         let moments = clients.history.operations.lazy
             .filter { violation.operations.contains($0.number) }
@@ -36,7 +36,7 @@ extension World {
         return moments.max().map { Moment(microseconds: $0) }
     }
 
-    /// What can be read of members that may contradict each other, or be down.
+    /// The contents of the members that are running and readable, even if they disagree.
     var readableContents: [FinalContent] {
         activeNodes.compactMap { node -> FinalContent? in
             do throws(StorageError) {
@@ -47,10 +47,11 @@ extension World {
         }
     }
 
-    /// Notes what a member that has had a turn has begun to compact, if leaders do so by themselves.
+    /// Records the automatic compactions that a member has started; called after each of its turns.
     func noteCompaction(by process: MemberProcess) {
         guard setup.historyMilliseconds != nil else { return }
-        // Refusals may go by the one, and of several batches in a turn only the other tells each.
+        // Refusals may depend on the tip's compacted revision, but a turn with several batches can skip values of it,
+        // so record the published one too.
         let begun = process.replica.tip?.executor.compacted ?? 0
         let published = process.store.pages.committedState.header.compactedRevision
         for revision in [begun, published] where revision > 0 {
@@ -58,9 +59,9 @@ extension World {
         }
     }
 
-    /// Notes whether a member that has had a turn may refuse calls for want of space from now on.
+    /// Records when a member may first refuse requests for lack of space; called after each of its turns.
     func noteShortage(of process: MemberProcess) {
-        // All is on one thread, so no lock is taken.
+        // The simulation is single-threaded, so no lock is needed.
         let isLogFull = process.store.log.prepareFull || process.store.log.writeFull
         if isLogFull || process.node.disk.faults.capacityBytes < 1 << 40 {
             shortage.ofSpace = shortage.ofSpace ?? now.microseconds

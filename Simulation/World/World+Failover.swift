@@ -1,14 +1,13 @@
-// World+Failover.swift: a leader that dies while all is well is replaced soon.
-// Belongs here: when that can be judged, and how long it may take. Never here: elections (Raft).
-// Why: faults hide how long members need without them, and for a healed quorum a minute is soon enough.
+// World+Failover.swift: checks that a healthy cluster replaces a killed leader promptly.
+// Belongs here: the check's preconditions and deadlines. Never here: elections (Raft).
+// Why: faults mask failover time during the run, and the liveness check allows a whole minute.
 
 import Raft
 
 @testable import Member
 
 extension World {
-    /// Kills the leader where the others are enough, and wants one of them to campaign, and to take a write,
-    /// in time; then it is started again, and has to serve as well.
+    /// Kills the leader, checks that its peers campaign and accept a write in time, then checks that it can restart.
     func checkFailover() {
         var found: SimulatedNode?
         run(until: now.after(microseconds: .seconds(2))) {
@@ -51,12 +50,11 @@ extension World {
         fail("failover", "\(node.name) was restarted but does not serve requests")
     }
 
-    /// The leader, if its death is all that the others would have to cope with: they follow it, and have its whole log
-    /// on their disks.
+    /// The leader, if there are at least three voters and all others follow it and have persisted its whole log.
     private var dispensableLeader: SimulatedNode? {
         guard let leader = clients.operators.leader, let raft = leader.process?.replica.node,
             raft.membership.voters.count > 2, !raft.membership.isJoint,
-            // What is damaged may keep it from starting again.
+            // Corrupt files could prevent the leader from restarting.
             leader.disk.corruptFiles.isEmpty
         else { return nil }
         let areReady = raft.membership.voters.allSatisfy { voter in
@@ -65,30 +63,29 @@ extension World {
                 return false
             }
             let follower = process.replica.node
-            // A sync may have begun on a disk that was slow: votes would wait for it.
+            // A sync that started while the disk was slow would delay votes.
             return follower.leader == raft.id && follower.last == raft.last && !process.isFlushing
                 && process.replica.saves.isEmpty && network.link(leader.machine, other, .log).isUp
         }
         return areReady ? leader : nil
     }
 
-    /// Microseconds after which somebody has noticed that the leader is gone.
+    /// Returns the deadline, in microseconds, for some member to detect the leader's failure.
     ///
-    /// - Parameter timeout: the shortest election timeout of those that are left, in milliseconds.
+    /// - Parameter timeout: the shortest election timeout among the remaining voters, in milliseconds.
     private func detectionTimeMax(_ timeout: UInt64) -> UInt64 {
-        // Chance makes it up to twice as long, and a clock may be slow.
+        // Randomization up to doubles the timeout, and a clock may run slow.
         let byTime: UInt64 = .milliseconds(timeout * 5 / 2)
         guard setup.preVote else { return byTime }
-        // A process that dies closes its connections, of which the others hear by the next turn.
+        // A killed process closes its connections, which its peers notice by their next turn.
         return min(byTime, slowestPacket + .milliseconds(2))
     }
 
-    /// Microseconds after which a write has succeeded: some elections may fail before, one packet be as slow as can be,
-    /// and one request be lost.
+    /// Returns the write deadline in microseconds, allowing for failed elections, a slow packet and a lost request.
     private func failoverTimeMax(_ timeout: UInt64) -> UInt64 {
         .milliseconds(10 * timeout) + slowestPacket + .seconds(6)
     }
 
-    /// More microseconds than any way takes: `RandomStream.heavyTail` ends at 80 times its mean.
+    /// An upper bound on link latency in microseconds; `RandomStream.heavyTail` stays below 80 times its mean.
     private var slowestPacket: UInt64 { 80 * setup.network.delayMicroseconds + 100 }
 }

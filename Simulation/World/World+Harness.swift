@@ -1,23 +1,17 @@
-// World+Harness.swift: what clients and checks of a harness may ask of a world, and do to it.
-// Belongs here: the public side of the cluster. Elsewhere: time and records (World.swift), calls (ClientGroup.swift).
-// Never here: anything that the simulator itself needs.
+// World+Harness.swift: the API through which an external test harness inspects and controls a world.
+// Belongs here: public access to the cluster. Elsewhere: time and records (World.swift), calls (ClientGroup.swift).
+// Never here: code that the simulator itself needs.
 
 extension World {
-    /// How many machines there are, named from 0 on.
-    ///
-    /// Faults may add some.
+    /// The number of machines, which are indexed from 0; faults may add machines.
     public var machineCount: Int { nodes.count }
 
-    /// The machine whose member leads in the newest term; nil if none does.
-    ///
-    /// Another one may still take itself for the leader.
+    /// The machine of the leader with the highest term, or nil; a stale leader may exist at the same time.
     public var leader: Int? { clients.operators.leader?.machine }
 
-    /// Kills the process of a machine, and starts it again after so many microseconds.
+    /// Kills a machine's process and restarts it after `microseconds`, or earlier if the fault phase ends.
     ///
-    /// Once faults are over it is back earlier: a healed cluster has to serve.
-    ///
-    /// - Returns: false if none runs there, or data may be lost by it that the cluster can't make good.
+    /// - Returns: false if no process is running, or if the crash could lose data that the cluster cannot recover.
     @discardableResult
     public func kill(_ machine: Int, for microseconds: UInt64) -> Bool {
         let node = nodes[machine]
@@ -26,11 +20,11 @@ extension World {
         return true
     }
 
-    /// Writes an event of the harness into trace and picture.
+    /// Records a harness event in the trace and the timeline.
     ///
     /// - Parameters:
-    ///   - text: what happened, made only if somebody reads it.
-    ///   - machine: the one that it is about, if any.
+    ///   - text: the description, evaluated only if trace lines are in use.
+    ///   - machine: the machine that the event concerns, if any.
     public func note(_ text: @autoclosure () -> String, on machine: Int? = nil) {
         note(.own, machine ?? -1, 0, 0, text())
     }

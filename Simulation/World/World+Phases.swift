@@ -1,7 +1,7 @@
-// World+Phases.swift: a run from end to end: faults, then healing and the proof that the cluster lives.
-// Belongs here: the order. Never here: faults (Faults/), clients (Clients/).
-// Source: TigerBeetle's idea of two phases: safety under all faults; liveness of a healed core while all else
-// stays broken for ever.
+// World+Phases.swift: the phases of a run: fault injection, liveness, convergence and final checks.
+// Belongs here: the order of the phases. Never here: faults (Faults/), clients (Clients/).
+// Source: TigerBeetle's two phases: safety under all faults, then liveness of a healed quorum while the remaining
+// machines stay faulty.
 
 import Raft
 import Storage
@@ -12,7 +12,6 @@ import Storage
 extension World {
     private static func initialMemberID(_ machine: Int) -> UInt64 { 0xa1 + UInt64(machine) }
 
-    /// Founds the cluster.
     func bootstrap() {
         guard !setup.hasAutomaticMembership else { return startAutomaticMembership() }
         let rows = (0..<setup.members).map { machine in
@@ -30,7 +29,7 @@ extension World {
         nodes.forEach(start)
     }
 
-    /// Runs all of it; `failure` says what came out.
+    /// Runs all phases; the result is in `failure`.
     func runAll() {
         defer { release() }
         shortage.ofMemory = setup.memoryLimits != nil
@@ -46,13 +45,13 @@ extension World {
 
     // MARK: liveness
 
-    /// Heals a quorum, and wants it to take a new write and to show all that was acknowledged.
+    /// Heals a quorum, and checks that it accepts a new write and serves all acknowledged writes.
     private func checkLiveness() {
         note(.phase, -1, 1, 0, "liveness")
         plan.heal()
         clients.operators.raiseQuota()
         plan.keepDisksSlow()
-        // Which machines are healed does not depend on how many faults there were.
+        // Use a new stream, so that the choice of quorum does not depend on the number of earlier faults.
         faultRandom = RandomStream(seed: setup.seed, .faults, number: 2)
         let quorum = chooseQuorum()
         var random = RandomStream(seed: setup.seed, .faults, number: 1)
@@ -65,12 +64,12 @@ extension World {
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isServed }
         guard failure == nil else { return }
         guard isServed else { return failLiveness("no write succeeded", quorum) }
-        // Who is far behind might lag for as long as clients write.
+        // A member that is far behind might never catch up while clients keep writing.
         clients.stop()
         checkReadable(quorum)
     }
 
-    /// Wants each healed voter to answer a read of all keys; the checkers judge what it says.
+    /// Checks that each healed voter responds to a read of all keys; the history checkers verify the results.
     private func checkReadable(_ quorum: [Int]) {
         var unresponsive = quorum
         for machine in quorum { readUntilSuccess(machine) { unresponsive.removeAll { $0 == machine } } }
@@ -79,7 +78,7 @@ extension World {
         failLiveness("machines \(unresponsive) did not respond to a read", quorum)
     }
 
-    /// Reads all keys on a machine, again and again until it answers or turns out to have no vote.
+    /// Retries a read of all keys on a machine until it succeeds or the member turns out not to be a voter.
     private func readUntilSuccess(_ machine: Int, _ done: @escaping () -> Void) {
         let node = nodes[machine]
         let own = MemberID(node.identity.memberID)
@@ -92,8 +91,7 @@ extension World {
         }
     }
 
-    /// Ends the run, for healed machines do not serve; unless they are no quorum any more, by a change of the members
-    /// that was under way.
+    /// Reports a liveness failure, unless a pending membership change left the healed machines without a quorum.
     private func failLiveness(_ what: String, _ quorum: [Int]) {
         if let membership = newestMembership {
             let isQuorum = JointQuorum(membership).isMet { voter in
@@ -107,7 +105,7 @@ extension World {
                 + "were healed")
     }
 
-    /// The members as the newest log has them.
+    /// The membership in the most up-to-date log.
     private var newestMembership: Membership? {
         var newest: (last: EntryID, membership: Membership)?
         for node in nodes {
@@ -118,14 +116,14 @@ extension World {
         return newest?.membership
     }
 
-    /// A quorum of the members as the newest log has them.
+    /// Chooses the machines to heal: a random quorum of the newest membership, or all machines if that is unsafe.
     func chooseQuorum() -> [Int] {
         guard let membership = newestMembership, setup.members > 2 else {
             return nodes.filter { !$0.isRetired }.map(\.machine)
         }
-        // While a change is under way, or a machine is damaged, nobody may be missing.
+        // During a membership change, or while a machine has corrupt or lost data, all machines must be healed.
         let voters = membership.voters.compactMap { machine(of: $0.rawValue) }
-        // A change that is not committed may be known to those only that are about to be broken.
+        // An uncommitted change may be known only to machines that would be left faulty.
         let initialMembers = Membership(
             voters: (0..<setup.members).map { MemberID(Self.initialMemberID($0)) })
         let isDisputed = nodes.contains { node in
@@ -146,8 +144,9 @@ extension World {
         return faultRandom.reordered(voters).prefix(voters.count / 2 + 1).sorted()
     }
 
-    /// Whether a founder without data may need the word of one that is about to be broken: of all others, as some can't
-    /// say yet if there is a cluster, or of its leader.
+    /// Whether an initial member without data may still need confirmation from a machine that would be left faulty.
+    ///
+    /// It needs all its peers while some cannot tell whether the cluster exists, and the leader once it does exist.
     private var isBootstrapUndecided: Bool {
         let involved = nodes.filter { !$0.isRetired }
         let needsConfirmation = involved.contains { $0.initialMembers.count > 1 && !$0.hasParticipated }
@@ -160,7 +159,7 @@ extension World {
         }
     }
 
-    /// Writes by one of some members, again and again until it is done.
+    /// Retries a write, each time on a random machine of `quorum`, until it succeeds.
     func writeUntilSuccess(_ quorum: [Int], _ done: @escaping () -> Void) {
         guard let machine = faultRandom.pick(quorum) else { return }
         let put = Put(Array("alive".utf8), Array("\(now.microseconds)".utf8))
@@ -172,7 +171,7 @@ extension World {
 
     // MARK: convergence
 
-    /// Heals everything and wants all members to hold the same bytes.
+    /// Heals all machines and waits for the members to converge on identical databases.
     private func converge() {
         note(.phase, -1, 2, 0, "convergence")
         clients.stop()
@@ -186,7 +185,7 @@ extension World {
             if !clients.isBusy, hasDesiredMembership, isConverged, areFilesIntact { return runFinalChecks() }
         }
         guard failure == nil else { return }
-        // Members that contradict each other never agree: what each of them holds is judged.
+        // Diverged members never converge, so let the harness check their current contents.
         guard checkScope != .ownChecks else { return runFinalChecks() }
         if let membershipOperator, !membershipOperator.hasDesiredMembership {
             return fail("declared number", membershipOperator.state)
@@ -200,26 +199,26 @@ extension World {
         )
     }
 
-    // MARK: judgement
+    // MARK: final checks
 
-    /// Leaves no good copy of many pages: what has changed must not be served, and more is not promised.
+    /// Corrupts many pages on every replica, and checks only that corrupt data is never served.
     private func endWithUnrepairableCorruption() {
         plan.corruptAllReplicas()
         hasUnrepairableCorruption = true
-        // Not for long: each call fails at once, and whether it was carried out has to be searched for.
+        // Keep this short: requests fail immediately, and each unknown outcome enlarges the checker's search.
         run(until: now.after(microseconds: .seconds(3)))
         guard failure == nil, checkScope == .all else { return }
         let terms = LeaseTerms(
             driftPerMillion: 2 * setup.clockDriftPerMillion, lateMax: lateMax,
             earliestResponseTimes: clients.earliestResponseTimes)
-        // With no last look at the store the search for what lost calls did may have to be given up.
+        // Without the store's final contents, the checker may be unable to resolve requests with unknown outcomes.
         let violation = HistoryChecker.check(clients.history, terms: terms, shortage: shortage).first {
             $0.rule != .undecided
         }
         if let violation { fail(violation.rule.rawValue, "\(violation)", at: moment(of: violation)) }
     }
 
-    /// Lets what clients did and saw, and what members hold, be judged.
+    /// Checks the client history and the members' final contents.
     private func runFinalChecks() {
         guard checkScope != .ownChecks else { return runHarnessChecks(readableContents) }
         probeEveryMember()
@@ -228,7 +227,7 @@ extension World {
         guard failure == nil else { return }
         let healed = now
         awaitLeaseExpiry(since: healed)
-        // What is on its way to watches arrives; leases go on ending meanwhile, so this is repeated.
+        // Let in-flight watch events arrive. Leases keep expiring meanwhile, so repeat until the revision is stable.
         var revision: Int64 = -1
         let limit = now.after(microseconds: setup.livenessMicroseconds)
         while failure == nil, revision != finalRevision || !isConverged {
@@ -245,7 +244,7 @@ extension World {
         checkWatchProgress()
         awaitProgressNotifications()
         readEverything()
-        // The leader's own work may have gone on meanwhile.
+        // The leader's background work may have added entries meanwhile.
         let end = now.after(microseconds: setup.livenessMicroseconds)
         while failure == nil, now < end, !isConverged { run(until: now.after(microseconds: 500)) }
         guard failure == nil, isConverged else {
@@ -281,7 +280,7 @@ extension World {
         }
     }
 
-    /// What leases are judged by: since all is healed and one member leads, each has to end in time.
+    /// Returns the lease checker's parameters: leases must expire on time once the healed cluster has a stable leader.
     private func leaseTerms(since healed: Moment) -> LeaseTerms {
         let began = max(healed, lastElectionTime)
         return LeaseTerms(
@@ -291,15 +290,14 @@ extension World {
             ], earliestResponseTimes: clients.earliestResponseTimes)
     }
 
-    /// By how much a lease may outlive its time: a new leader's grace, its look at deadlines each half second, and the
-    /// way of what it says.
+    /// How late a lease may expire: a new leader's grace period, the 500 ms expiry poll, and network delay.
     private var lateMax: UInt64 { .seconds(3) + delayMax }
 
-    /// Waits until no lease may live any more that clients asked for, and asks for all of them.
+    /// Waits until all leases of the workloads must have expired, then queries each lease.
     private func awaitLeaseExpiry(since healed: Moment) {
         let longest = setup.workloads.filter { $0.kind == .lease }.map { $0["ttl"] }.max()
         guard let longest else { return }
-        // A moment more: nothing may depend on the last second.
+        // Add a margin, so that the result does not depend on the last second.
         let timeout: UInt64 = .seconds(longest + 3) + lateMax
         checkLeaseExpiry(until: max(healed, lastElectionTime).after(microseconds: timeout))
     }
@@ -308,18 +306,17 @@ extension World {
         activeNodes.first?.process?.store.pages.committedState.header.revision ?? 0
     }
 
-    /// The machines that should agree at the end.
     var activeNodes: [SimulatedNode] {
         nodes.filter { !$0.isRetired }
     }
 
-    /// Whether every page of every file is what it should be; members learn of those that are not.
+    /// Whether all pages of all database files are intact; as a side effect, members learn of their corrupt pages.
     private var areFilesIntact: Bool {
-        // All members look, for each can then see to it.
+        // Do not short-circuit: each member must scan its file, so that it can start a repair.
         activeNodes.map { $0.process?.isFileIntact ?? false }.allSatisfy { $0 }
     }
 
-    /// Compares the databases byte by byte, not by the sums that members keep themselves.
+    /// Compares the databases' actual contents, without relying on the checksums that members maintain.
     private func comparePages() throws(StorageError) {
         var first: (name: String, pages: [UInt64])?
         for node in activeNodes {

@@ -1,6 +1,5 @@
-// World+Rejoin.swift: a machine whose disk is lost asks the members for a new identity, and starts with it.
-// Belongs here: asking, as a starting process does. Never here: what the members answer (Server), when disks are
-// lost (Faults/).
+// World+Rejoin.swift: a machine that lost its disk requests a new identity from the cluster and starts with it.
+// Belongs here: simulating that request. Never here: the members' response (Server), when disks are lost (Faults/).
 // Source: Server/Bootstrap/Bootstrapper.swift; Rules.md K10.
 
 import Storage
@@ -11,7 +10,7 @@ import Storage
 @testable import Settings
 
 extension World {
-    /// Asks one member after the other, until one has an answer.
+    /// Sends the request to a random member every 500 ms until the machine has a new identity.
     func requestIdentity(_ node: SimulatedNode) {
         guard node.awaitsIdentity else { return }
         schedule(after: .milliseconds(500)) { [self] in
@@ -33,13 +32,13 @@ extension World {
         }
     }
 
-    /// The answer for a machine: it starts as the member that it is now.
+    /// Handles the response to an identity request, and starts the machine under its new member ID.
     ///
-    /// - Parameter members: what the member that answers would tell one that joins.
+    /// - Parameter members: the responder's bootstrap response, which lists the members.
     func handle(
         _ content: RequestOutcome, for node: SimulatedNode, members: BootstrapResponse?
     ) {
-        // Two members may have answered; the first answer counts.
+        // Several members may have responded; only the first response is used.
         guard node.awaitsIdentity else { return }
         if case .failure(let status) = content,
             EtcdError(rawValue: status.message) == .memberNotFound
@@ -55,9 +54,10 @@ extension World {
         }
     }
 
-    /// The old member of a machine is none any more.
+    /// Handles the case that the machine's old member ID is no longer in the cluster.
     ///
-    /// It was replaced, and the answer lost: then its place is one to join. Or it was removed for good.
+    /// If the member was replaced and the response was lost, the machine joins under the replacement's ID. Otherwise
+    /// the member was removed, and the machine is retired.
     private func rejoinIfReplaced(_ node: SimulatedNode, among known: BootstrapResponse?) {
         guard let known, !known.isBootstrapping else { return }
         let url = SimulatedNode.peerURL(node.machine)
@@ -67,7 +67,7 @@ extension World {
             node.isRetired = true
             return
         }
-        // Who answers may not have heard of the replacement yet.
+        // The responder may not have applied the replacement yet.
         guard row.id != node.identity.memberID, row.clientURLs.isEmpty else { return }
         begin(node, as: row.id, among: known.members)
     }

@@ -1,16 +1,15 @@
-// World+Service.swift: a healed cluster answers at once, whichever member is asked for whatever.
-// Belongs here: what is asked, and how long an answer may take. Never here: whether it is right (Checkers/).
-// Why: while things break, a call without an answer proves nothing. So an answer that is lost in the servers
-// themselves, or refused without a reason, shows only here.
+// World+Service.swift: checks that every voter of a healed cluster promptly serves every kind of request.
+// Belongs here: the probes and their deadlines. Never here: whether the responses are correct (Checkers/).
+// Why: timeouts are legal during faults, so only this phase detects a server that drops or wrongly refuses requests.
 
 import Raft
 
 @testable import Member
 
 extension World {
-    /// Asks every voter for one of everything; each question has to be answered at the first attempt.
+    /// Sends every voter one request of each kind; each must succeed on the first attempt.
     ///
-    /// But for one before them: it may come before the ports are open, or find out that a connection is broken.
+    /// A warm-up write comes first and may be retried, because ports may not be open yet or a connection may be stale.
     func probeEveryMember() {
         let voters = votingNodes
         var left = voters.count
@@ -22,7 +21,7 @@ extension World {
         fail("service", "\(left) members do not serve after all faults were healed")
     }
 
-    /// A client reads all keys: what calls of unknown outcome did shows in their revisions.
+    /// Reads all keys, so that their revisions reveal the effects of requests with unknown outcomes.
     func readEverything() {
         guard let node = votingNodes.first else { return }
         var isRead = false
@@ -32,10 +31,10 @@ extension World {
         fail("service", "\(node.name) does not serve after all faults were healed")
     }
 
-    /// Waits while leases end, and then asks of each that was ever granted how long it has yet: those without keys
-    /// leave no other trace.
+    /// Waits for leases to expire, then queries the TTL of every lease ever granted.
     ///
-    /// One more outlives them all: of that one less has to be left by then.
+    /// Leases without keys are observable only this way. One extra lease outlives the wait, to check that TTLs
+    /// decrease.
     func checkLeaseExpiry(until end: Moment) {
         guard let node = votingNodes.first else { return run(until: end) }
         var long: Int64?
@@ -66,15 +65,15 @@ extension World {
             "all faults are healed, but \(node.name) does not report the TTL of \(left) leases")
     }
 
-    /// More than any wait for the leases of clients takes.
+    /// A TTL longer than any wait for the workloads' leases.
     private static let longLeaseSeconds: Int64 = 60
 
-    /// Every watch has caught up by now, and is to be told so.
+    /// Checks that every watch has caught up and receives a response to a progress request.
     func checkWatchProgress() {
         var end = now.after(microseconds: .seconds(5) + delayMax)
         repeat {
             let position = clients.watchPosition
-            // A member that lags does not answer for a watch that is ahead of it: clients repeat the question (W15).
+            // A lagging member ignores progress requests for a watch that is ahead of it, so clients retry (W15).
             clients.requestProgress(reaching: finalRevision)
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
             // With the simulator's tiny memory limits, watches catch up by a few revisions at a time.
@@ -86,10 +85,10 @@ extension World {
         fail("service", "a watch on an idle cluster got no response to a progress request")
     }
 
-    /// Watches that want that are told the same from time to time, though nobody asks (W14).
+    /// Checks that watches that enabled periodic progress notifications receive them (W14).
     func awaitProgressNotifications() {
         clients.expectProgressNotification()
-        // In the first interval they may have had events.
+        // Events in the first interval suppress its notification, so allow several intervals.
         let timeout: UInt64 =
             .milliseconds(4 * setup.progressMilliseconds) + .seconds(1) + delayMax
         run(until: now.after(microseconds: timeout)) { !clients.awaitsProgressNotification }
@@ -97,12 +96,12 @@ extension World {
         fail("service", "a watch on an idle cluster gets no periodic progress notifications")
     }
 
-    /// What an election and the slowest packets add to anything.
+    /// The extra latency that an election and the slowest packets can add to a request.
     var delayMax: UInt64 {
         .milliseconds(2 * setup.electionMilliseconds) + 64 * setup.network.delayMicroseconds
     }
 
-    /// Those that clients may ask for anything: a learner answers little.
+    /// The running voters; learners are excluded because they reject most requests.
     var votingNodes: [SimulatedNode] {
         activeNodes.filter { node in
             node.process?.replica.node.membership.voters.contains(
@@ -121,7 +120,7 @@ extension World {
         ]
     }
 
-    /// Asks one question after the other; a lease that is granted is renewed and revoked.
+    /// Sends the requests sequentially; a granted lease is then renewed and revoked.
     private func probe(
         _ node: SimulatedNode, _ requests: ArraySlice<Request>, _ done: @escaping () -> Void
     ) {
@@ -131,8 +130,8 @@ extension World {
             ClientGroup.prober, node.machine, request, timeout: .seconds(2) + delayMax
         ) { [self] outcome in
             guard case .answered(_, let response) = outcome else {
-                // Leadership may still move once, by what one that was cut off says. An end that was asked for twice
-                // would find nothing.
+                // A previously partitioned member may still cause one leader change, so retry. Do not retry a
+                // revocation: the first attempt may already have removed the lease.
                 let hasLeader = nodes.contains { $0.process?.replica.isLeading ?? false }
                 if !hasLeader || lastElectionTime.after(microseconds: delayMax) > requestedAt {
                     if case .leaseRevoke = request { return done() }

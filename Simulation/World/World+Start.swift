@@ -1,4 +1,4 @@
-// World+Start.swift: a machine's files are surveyed before its process starts.
+// World+Start.swift: inspects a machine's data directory before its process starts.
 // Belongs here: running `StartDecision` on a simulated disk. Never here: losing files (StartAccidentTests.swift).
 // Source: Server/Start/StartPreparation.swift.
 
@@ -7,7 +7,7 @@ import Storage
 @testable import Member
 
 extension World {
-    /// Whether the machine's process may open its store; one that bootstraps gets its identity and its log here.
+    /// Whether the process may open its store; also creates the identity and log of a bootstrapping member.
     func admitsStart(of node: SimulatedNode) -> Bool {
         guard node.inspectsFiles || node.isSuperseded else { return true }
         node.refusal = nil

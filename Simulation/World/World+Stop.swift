@@ -1,14 +1,14 @@
-// World+Stop.swift: a process is stopped in good order, as before an upgrade.
-// Belongs here: what a step may take. Never here: the order (MemberSteps.swift), how the store is closed (Node/).
-// Source: Server/Node/ServerNode.swift, `leave`; ClientPorts.swift; Transport/Listener/HandlerRegistry.swift.
+// World+Stop.swift: simulates the graceful shutdown of a process, as before an upgrade.
+// Belongs here: the timeout of each step. Never here: the order (MemberSteps.swift), closing the store (Node/).
+// Source: Server/Node/ServerNode.swift; ClientPorts.swift; Transport/Listener/HandlerRegistry.swift.
 
 @testable import Member
 
 extension World {
-    /// What calls have to end in once no more are taken.
+    /// The grace period for in-flight calls after the process stops accepting new ones.
     private static let lastCallsMicroseconds: UInt64 = .seconds(2)
 
-    /// Has a process take the steps of a stop, then ends it; `done` follows unless it ends otherwise.
+    /// Shuts a process down gracefully; `done` is not called if the process dies first.
     func stop(_ process: MemberProcess, _ done: @escaping () -> Void) {
         perform(StopStep.order[...], of: process, done)
     }
@@ -34,7 +34,7 @@ extension World {
             } then: {
                 next()
             }
-        // The others are over at once.
+        // The remaining steps take no virtual time.
         case .endTurns, .disconnect, .checkpoint, .sealLog, nil:
             end(process.node, .stopped)
             done()
@@ -53,6 +53,5 @@ extension World {
 }
 
 extension MemberProcess {
-    /// Whether it knows itself to be the leader.
     fileprivate var leads: Bool { status.leader == node.identity.memberID }
 }

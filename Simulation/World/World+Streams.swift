@@ -1,7 +1,7 @@
-// World+Streams.swift: when a server may end the watches of a client, and when it has to.
-// Belongs here: what is known of the member at that moment. Never here: ends of single watches (WatchChecker.swift).
-// Source: Rules.md G9, K8. A client that loses its stream without need lists all of its keys anew, as those of
-// Kubernetes do; one that keeps it on a member without a leader hears of no change.
+// World+Streams.swift: checks when a server may close a watch stream, and when it must.
+// Belongs here: checks against the member's state. Never here: cancellation of single watches (WatchChecker.swift).
+// Source: Rules.md G9, K8. A needlessly closed stream makes clients such as Kubernetes relist all keys; a stream left
+// open on a leaderless member receives no events.
 
 @testable import Services
 
@@ -9,17 +9,17 @@
 @testable import Member
 
 extension World {
-    /// Election timeouts without a leader after which streams whose clients need one have ended.
+    /// The number of leaderless election timeouts after which streams that require a leader must be closed.
     ///
-    /// One may begin until the first is over. The server looks once in each, and has to have seen no leader for three.
+    /// A stream can still open during the first. The server polls once per timeout, and needs three without a leader.
     private static let leaderlessTimeoutsMax: UInt64 = 6
 
-    /// A process that runs ends a stream of watches.
+    /// Checks that a running process had a valid reason to close a watch stream.
     ///
-    /// It may do so if it is about to stop, is a learner, can't rely on its disk, or has no leader for a client that
-    /// needs one.
+    /// Valid reasons: it is shutting down, is a learner, has a faulty disk, or lacks the leader that the client
+    /// requires.
     func checkEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
-        // A compaction may overtake a revision that is streamed.
+        // A compaction may remove a revision while its events are being streamed.
         if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
         // A slow disk may stall a member that has little memory for pages. It stays stalled until it catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
@@ -33,9 +33,9 @@ extension World {
             "\(process.node.name) closed a watch stream without a valid reason: \(status)")
     }
 
-    /// A member has lost its leader: unless one comes, streams have to end whose clients need one.
+    /// Schedules a check that a member that lost its leader closes the streams that require one.
     func awaitEnds(ofStreamsOn process: MemberProcess) {
-        // Servers look by their own clock: late, where it stands still.
+        // Servers poll by their own clock, so a frozen clock can delay them arbitrarily.
         guard let leaderlessPeriod = process.status.leaderlessPeriod,
             !setup.rules.contains(where: { $0.keyword == .freeze })
         else { return }
@@ -43,7 +43,7 @@ extension World {
         let timeout = process.settings.electionTimeoutMilliseconds
         process.after(microseconds: .milliseconds(Self.leaderlessTimeoutsMax * timeout)) {
             [self] process in
-            // After a pause it looks again first.
+            // Skip a process that was paused: it may not have polled yet.
             guard process.status.leaderlessPeriod == leaderlessPeriod, process.node.pausedUntil <= lost,
                 clients.hasWatches(needingLeaderOn: process)
             else { return }

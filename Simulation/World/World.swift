@@ -1,7 +1,7 @@
 // World.swift: one cluster with its machines, network and clients under virtual time.
-// Belongs here: time, the parts, starting and ending processes. Elsewhere: +Phases (a run from end to end).
+// Belongs here: time, the components, starting and stopping processes. Elsewhere: World+Phases.swift (a whole run).
 // Never here: faults (Faults/), checks (Invariants.swift, Checkers/).
-// Everything runs on the thread that calls `step`; the same setup gives the same run, event by event.
+// Everything runs on the thread that calls `run`; the same setup gives the same run, event by event.
 
 import Raft
 import Storage
@@ -10,16 +10,14 @@ import Storage
 
 /// Why a run failed.
 public struct Failure: Equatable, Sendable {
-    /// The rule that was broken.
+    /// The violated rule.
     public let rule: String
-    /// What happened, for people.
+    /// A human-readable description.
     public let text: String
-    /// When it happened, if that was before it was found: the picture marks that moment.
+    /// The time of the violation, if earlier than its detection; the timeline marks this time.
     public let moment: Moment?
 
-    /// A broken rule.
-    ///
-    /// - Parameter moment: when it was broken; when it was found, if nil.
+    /// Creates a failure; a nil `moment` stands for the time of detection.
     public init(rule: String, text: String, at moment: Moment? = nil) {
         self.rule = rule
         self.text = text
@@ -27,60 +25,58 @@ public struct Failure: Equatable, Sendable {
     }
 }
 
-/// A simulated world.
+/// One simulated cluster with its clock, disks, network, clients and faults.
 public final class World {
-    /// The most events of one and the same moment: with more of them time stands still for ever.
+    /// The maximum number of events at one virtual time; more than this is reported as a livelock.
     private static let eventsAtOnceMax: UInt64 = 1_000_000
 
     let setup: WorldSetup
-    /// What is left out of the run.
+    /// The parts of the seed's run that are omitted.
     public let change: RunChange
     /// Virtual time.
     public private(set) var now = Moment.zero
     private let queue = EventQueue()
     let trace: Trace
-    /// What was reached at least once.
+    /// The coverage marks reached so far.
     public let marks = Marks()
-    /// The faults that happened.
+    /// The counts of injected faults.
     public let faults = FaultCounter()
-    /// The points that the seed has switched on.
+    /// The buggify points that the seed enabled.
     public let buggify: Buggify
     var processRandom: RandomStream
     var diskRandom: RandomStream
-    /// Chance for clients: they draw from nothing else, or a seed would not give the same run again.
+    /// The PRNG for clients, which must use no other source of randomness, so that runs stay deterministic.
     public var clientRandom: RandomStream
     var faultRandom: RandomStream
     private(set) var nodes: [SimulatedNode] = []
-    // Made by `init`. Like all parts of the world they refer to it by `unowned(unsafe)`: it outlives them, for
-    // nothing happens but by its `run`, and to count them at each step would cost a tenth of all time.
+    // Created by `init`. Components refer to the world as `unowned(unsafe)`: they run only inside its `run`, so it
+    // outlives them, and reference counting would cost 10% of the run time.
     private(set) var network: Network! = nil
     private(set) var invariants: Invariants! = nil
     private(set) var plan: FaultPlan! = nil
     /// The clients, and the calls that they make.
     public private(set) var clients: ClientGroup! = nil
-    /// The first rule that was broken; nothing happens after it.
+    /// The first violation; no events run after it.
     public private(set) var failure: Failure?
-    /// When it was broken.
     private(set) var failureMoment = Moment.never
-    /// Events that happened.
+    /// The number of events executed.
     private(set) var steps: UInt64 = 0
-    /// Those of them that had happened when time went on last.
+    /// The value of `steps` when virtual time last advanced.
     private var stepsBefore: UInt64 = 0
-    /// What a harness wants to hold at the end, given what each member holds then.
+    /// The harness's checks, which run at the end on the members' final contents.
     public var checks: [(World, [FinalContent]) -> Failure?] = []
-    /// When a member became the leader last.
     var lastElectionTime = Moment.zero
-    /// Since when members may refuse calls for want of space.
+    /// The times from which members may refuse requests for lack of space.
     var shortage = Shortage()
-    /// Whose word ends the run; a harness sets it before the run begins.
+    /// The checks that can fail the run; a harness sets this before the run starts.
     public var checkScope = CheckScope.all
-    /// Processes start again by themselves.
+    /// Whether processes that exit are restarted automatically.
     var restarts = true
     /// The quota with which processes start from now on; nil for none.
     var quotaBytes: Int64?
-    /// Who founds and scales the cluster, if its members organise themselves.
+    /// The operator that bootstraps and scales the cluster under automatic membership.
     var membershipOperator: MembershipOperator?
-    /// Some pages are bad on every machine: a member may refuse to start on them.
+    /// Whether some pages are corrupt on every machine, in which case members may refuse to start.
     var hasUnrepairableCorruption = false
 
     init(
@@ -107,14 +103,12 @@ public final class World {
 
     // MARK: time
 
-    /// Has something happen at a moment, or at once if that is past; whatever becomes of who asks.
+    /// Schedules `body` at `moment`, or now if that has passed; client pauses do not delay it.
     public func schedule(at moment: Moment, _ body: @escaping () -> Void) {
         queue.add(at: max(moment, now), .closure(body))
     }
 
-    /// Has something happen after so many microseconds.
-    ///
-    /// A client waits this way: what it waits for comes later if the client stalls then (fault `clientpause`).
+    /// Schedules `body` after a delay; when called by a client, the `clientpause` fault can delay it further.
     public func schedule(after microseconds: UInt64, _ body: @escaping () -> Void) {
         let moment = now.after(microseconds: microseconds)
         guard let client = clients.links.current else {
@@ -127,17 +121,16 @@ public final class World {
         queue.add(at: max(moment, now), action)
     }
 
-    /// Whether what comes to a machine now is to be left in `parked`: a paused process finds it when it goes on,
-    /// in the order in which it came.
+    /// Whether the node is paused, in which case the caller must queue its input in `parked`.
     ///
-    /// What lies there from before is done first.
+    /// If the pause is over, previously parked input runs first, to preserve the order of arrival.
     func isPaused(_ node: SimulatedNode) -> Bool {
         guard node.isRunning(at: now) else { return true }
         if !node.parked.isEmpty { resume(node) }
         return false
     }
 
-    /// Does what was left lying during a pause, if that is over.
+    /// Runs the input that was parked during a pause, if the pause is over.
     func resume(_ node: SimulatedNode) {
         guard node.isRunning(at: now), !node.parked.isEmpty else { return }
         let waiting = node.parked
@@ -145,14 +138,14 @@ public final class World {
         for body in waiting { body() }
     }
 
-    /// Lets events happen up to a moment, or until a rule is broken or `isDone` says so.
+    /// Executes events until `end`, a violation, or `isDone` returns true.
     func run(until end: Moment, unless isDone: () -> Bool = { false }) {
         while failure == nil, let next = queue.nextTime, next <= end, !isDone() {
             if now < next { stepsBefore = steps }
             now = next
             steps += 1
             guard steps - stepsBefore <= Self.eventsAtOnceMax else {
-                // Whoever judges: nothing else would end it.
+                // Fail regardless of `checkScope`, because the run would otherwise never end.
                 return conclude(
                     with: Failure(
                         rule: "time stands still",
@@ -182,15 +175,14 @@ public final class World {
     }
 
     private func wake(_ node: SimulatedNode, _ number: Int) {
-        // What is not due yet is no event to a paused process either.
+        // A timer that is not due must not be parked for a paused process.
         guard let process = node.running(number), process.isWakeDue() else { return }
         run(node, number) { $0.wakeUp() }
     }
 
-    /// Lets go of what will never happen, of calls that will never end, and of clients and checks.
+    /// Breaks retain cycles by dropping pending events, unfinished calls, clients and checks.
     ///
-    /// All of them may hold parts of the world that hold them, or the world itself if a harness made them. What came
-    /// out of the run, and what the members hold, stays.
+    /// The run's result and the members' data remain available.
     func release() {
         queue.removeAll()
         for node in nodes { node.parked = [] }
@@ -203,29 +195,27 @@ public final class World {
         }
     }
 
-    /// Lets go of the machines and their disks, once it is known what came out of the run.
+    /// Frees the machines and their disks once the run's result has been read.
     ///
-    /// Clients of a harness may hold each other and the world for ever: without this, each run keeps megabytes. What a
-    /// harness can ask of a world that it kept stays.
+    /// A harness's clients may retain the world indefinitely, which would leak megabytes per run. The world's public
+    /// API remains usable.
     package func discard() { nodes = [] }
 
     // MARK: records
 
-    /// Ends the run, for a rule of the simulator was broken; not if only the harness judges.
+    /// Fails the run for a violation of a simulator rule, unless only the harness's checks are in scope.
     func fail(_ rule: String, _ text: String, at moment: Moment? = nil) {
         if checkScope != .ownChecks {
             conclude(with: Failure(rule: rule, text: text, at: moment))
         }
     }
 
-    /// Ends the run; what came first counts.
-    ///
-    /// For clients and checks that find a rule broken, whoever else judges.
+    /// Fails the run regardless of `checkScope`; only the first failure is kept.
     public func conclude(with found: Failure) {
         guard failure == nil else { return }
         failure = found
         failureMoment = found.moment ?? now
-        // No part of the hash: how a rule is worded changes no run.
+        // Keep the failure out of the trace hash, so that rewording a rule does not change the hash.
         trace.add(
             TraceEvent(
                 time: now, kind: .broken, node: -1, first: 0, second: 0,
@@ -245,7 +235,6 @@ public final class World {
 
     // MARK: machines
 
-    /// Adds a machine; `identity` is who it is in the cluster.
     func addNode(
         identity: Identity, initialMembers: [MemberRow], peers: [MemberRow]
     ) -> SimulatedNode {
@@ -267,7 +256,6 @@ public final class World {
         return node
     }
 
-    /// The machine of a member.
     func machine(of member: UInt64) -> Int? {
         nodes.firstIndex { $0.identity.memberID == member }
     }
@@ -278,7 +266,7 @@ public final class World {
         if let migration = node.migration { return migration.start() }
         guard admitsStart(of: node) else { return }
         guard !node.isRetired, !setup.hasAutomaticMembership || belongsToMember(node) else { return }
-        // A snapshot that lies ready needs space to be installed.
+        // Installing a downloaded snapshot needs additional disk space.
         let hasData =
             node.disk.databasePages > 0 && node.disk.files { $0.contains("/incoming/") }.isEmpty
         do throws(StorageError) {
@@ -309,9 +297,9 @@ public final class World {
         }
     }
 
-    /// Whether what is wrong with a disk now keeps a store from opening.
+    /// Whether the disk's current faults explain a failure to open the store.
     ///
-    /// - Parameter hasData: all of the store is there, so that opening it takes no more space.
+    /// - Parameter hasData: whether the store is complete, so that opening it needs no additional space.
     func isExplained(
         _ error: StorageError, by disk: SimulatedDisk, hasData: Bool
     ) -> Bool {
@@ -320,7 +308,7 @@ public final class World {
         case .disk(.full): return !hasData && faults.capacityBytes < 1 << 40
         case .disk(.failed(_, "read", _)): return faults.readErrors > 0
         case .disk(.failed): return faults.writeErrors + faults.syncErrors > 0
-        // What can't be read counts as damaged.
+        // Unreadable data is reported as corruption.
         case .corrupt, .corruptPage: return hasUnrepairableCorruption || faults.readErrors > 0
         case .disk, .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .incompatible,
             .unfinished, .occupied, .logDirectoryMismatch, .logDivergence, .sqlite:
@@ -328,7 +316,7 @@ public final class World {
         }
     }
 
-    /// A member refuses to start on what is left of its data: whoever runs the cluster replaces it.
+    /// Retires a member that refuses to start on corrupt data, and has the simulated operator replace it.
     private func retire(_ node: SimulatedNode) {
         marks.reach(.refusedOnDamage)
         node.isRetired = true
@@ -342,13 +330,13 @@ public final class World {
         }
     }
 
-    /// Ends the process of a machine; who starts it again depends on why it ended.
+    /// Terminates a machine's process; the reason determines whether the world restarts it.
     func end(_ node: SimulatedNode, _ end: ProcessEnd) {
         guard let process = node.process else { return }
         note(.ended, node.machine, 0, 0, "\(end)")
         close(process, end)
         node.process = nil
-        // To the next start a checkpoint whose intent is on the disk was begun, whether it has written pages or not.
+        // Recovery treats a checkpoint as started once its intent record is durable, even if no page was written.
         if process.checkpoints.isWritingFile || process.checkpoints.isRunning {
             node.isFileTorn = true
         }
@@ -377,7 +365,7 @@ public final class World {
 }
 
 extension World {
-    /// Closes the store of a process that ends by itself, or is told to.
+    /// Closes the store in the way that matches the reason for the exit.
     private func close(_ process: MemberProcess, _ end: ProcessEnd) {
         switch end {
         case .killed, .powerLost: process.member.stop()
@@ -385,7 +373,7 @@ extension World {
         case .reinstall: process.close(restarts: true)
         case .stopped:
             let node = process.node
-            // One that fetches a snapshot writes no checkpoint.
+            // A member that is fetching a snapshot writes no final checkpoint.
             let mayBeBehind = !node.disk.isHealthy || process.fetchPlan.isFetching
             process.close(restarts: false)
             guard !mayBeBehind, !process.isFileComplete else { return }
@@ -395,7 +383,6 @@ extension World {
 }
 
 extension StorageError {
-    /// Whether bytes are not what they should be.
     fileprivate var isCorruption: Bool {
         switch self {
         case .corrupt, .corruptPage: true
@@ -407,7 +394,6 @@ extension StorageError {
 }
 
 extension Message.Body {
-    /// The name of the message, for traces.
     var traceName: String {
         switch self {
         case .preVoteRequest: "preVoteRequest"

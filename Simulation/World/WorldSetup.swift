@@ -1,4 +1,4 @@
-// WorldSetup.swift: everything that is fixed about a world before it begins.
+// WorldSetup.swift: the settings of a world, fixed before it starts.
 // Belongs here: plain settings. Never here: how a seed draws them (Faults/Swarm.swift).
 
 import Raft
@@ -17,71 +17,70 @@ struct WorldSetup {
     var preVote = true
     var loopCount = 1
     var compactionBatch = 1000
-    /// Smaller values stay plain.
+    /// Values smaller than this are stored without encoding.
     var encodedBytesMin = 2048
     /// Bytes at which a batch is split into several entries.
     var partBytesMax = Int.max
     var progressMilliseconds: UInt64 = 1000
-    /// A response of a watch that is larger comes in parts.
+    /// Watch responses larger than this are fragmented.
     var fragmentBytesMax = 1 << 20
-    /// How often each byte that a client has not taken counts: what holds a server back is reached sooner.
+    /// A multiplier on a client's unread bytes, so that backpressure starts sooner.
     var bufferWeight = 1
     var watchLimits = WatchLoopLimits()
     /// The range of the members' memory limits; nil for no limit.
     var memoryLimits: ClosedRange<UInt64>?
-    /// For how long every other client leaves a response of a watch or a list unread, at most.
+    /// The maximum time for which every second client leaves a watch or list response unread.
     var unreadMicroseconds: UInt64 = 0
     /// SQLite's cache for the writer, beyond which it spills changed pages.
     var writerCacheBytes = 16 << 20
-    /// What a loop holds of the answers in parts that it has read, until they are sent; the rest is read twice.
+    /// The encoded bytes of multipart responses that an event loop may buffer; further rows are read twice.
     var partsEncodedBytesMax = RouterLimits().partsEncodedBytesMax
-    /// How often each byte of events that an event loop has not taken counts: with much of it the loop is passed
-    /// over.
+    /// A multiplier on an event loop's queued event bytes, so that it falls back to reading the history sooner.
     var eventWeight = 1
-    /// Leases longer than this have their remaining time written down, and how often.
+    /// The TTL above which a lease's remaining time is persisted, and the interval for doing so.
     var leaseCheckpointTTLMin = ReplicaLimits.leaseCheckpointTTLMin
     var leaseCheckpointMilliseconds = ReplicaLimits.leaseCheckpointMilliseconds
-    /// The first process of each machine is of the first release, where the build has that (`SIMULATION`).
+    /// Whether each machine's first process emulates the first release; requires a `SIMULATION` build.
     var isUpgraded = false
-    /// The machines have an etcd cluster's data, and begin by taking it over.
+    /// Whether the machines start with an in-place migration of an etcd cluster's data.
     var comesFromEtcd = false
-    /// The cluster is founded by order, members join by themselves, and their number changes.
+    /// Whether the cluster is bootstrapped by request, members join automatically, and the cluster is scaled.
     var hasAutomaticMembership = false
-    /// The longest wait of a thread before it takes what came in.
+    /// The maximum delay before a thread processes new input.
     var turnMicroseconds: UInt64 = 50
     var checkpointPollMicroseconds: UInt64 = .seconds(1)
     var checkpointOverlayBytes = 256 << 10
     var pollsPerCheckpoint = 20
     var checkpointPagesPerStep: UInt64 = 64
-    /// Pages of the database file that are compared with their checksums at each look.
+    /// The number of database pages whose checksums are verified per poll.
     var scrubbedPages = 4
-    /// Bytes of entries in one append message.
+    /// The maximum bytes of entries in one append message.
     var appendBytesMax = 1 << 20
     var logRetentionBytes = 256 << 10
-    /// Bytes that may be in use, and what operators make of that in the end; nil for no bound.
+    /// The initial storage quota, and the value to which operators finally raise it; nil for no quota.
     var quotaBytes: Int64?
     var raisedQuotaBytes: Int64?
-    /// Leaders compact by themselves what is older; nil where they do not.
+    /// The retention period of automatic compaction; nil disables it.
     var historyMilliseconds: Int64?
-    /// Millionths by which clocks may be wrong, either way.
+    /// The maximum clock drift in either direction.
     var clockDriftPerMillion: UInt64 = 0
     var network = NetworkSettings()
     var disk = DiskFaults()
-    /// Each sync takes the usual time, no more and no less.
+    /// Whether every sync takes exactly the configured time.
     var hasConstantSyncTime = false
-    /// As `ReplicaSettings` has it.
+    /// See `ReplicaSettings.fastFailover`.
     var fastFailover = true
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Ends the random answers of the members' failure detectors; nil if they give none.
+    /// The switch that turns off the failure detectors' random verdicts; nil if they are not randomized.
     var randomDetectors: RandomDetector.Switch?
-    /// No member may fail a request unless its own process ends.
+    /// Whether a member may fail a request only when its own process exits.
     var requiresResponses = false
-    /// What the fault `slowdisk` makes of a sync.
+    /// The sync latency under the `slowdisk` fault.
     var slowSync = Scenario().slow
     var rules: [FaultRule] = []
-    /// The run ends with pages that are bad on every machine, and without the promises of a healed cluster.
+    /// Whether the run ends by corrupting pages on every machine, skipping the liveness and convergence phases.
     var endsWithUnrepairableCorruption = false
-    /// Points at which something unusual may happen, and how often it does, of a million visits.
+    /// The enabled buggify points, and the probability that one fires when reached.
     var buggifyPoints: [BuggifyPoint] = []
     var buggifyPerMillion: UInt64 = 0
     var workloads: [Workload] = []
@@ -89,10 +88,10 @@ struct WorldSetup {
     /// How long a healed cluster may take to serve and to converge.
     var livenessMicroseconds: UInt64 = .seconds(60)
 
-    /// Whether each sync takes longer than an election timeout, also while a healed quorum has to serve.
+    /// Whether syncs take longer than an election timeout, even during the liveness phase.
     var hasSlowDisks: Bool { disk.syncMicroseconds > .milliseconds(electionMilliseconds) }
 
-    /// The memory budget of the member at a place, in whole MiB as members announce it.
+    /// Returns a machine's memory budget, rounded to whole MiB because members announce it in that unit.
     func memoryBudget(at machine: Int) -> MemoryBudget {
         var random = RandomStream(seed: seed, .swarm, number: 100 + UInt64(machine))
         return MemoryBudget(

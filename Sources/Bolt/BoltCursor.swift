@@ -1,16 +1,15 @@
-// BoltCursor.swift: one pass over a bucket in key order, that trusts nothing it reads.
-// Belongs here: the walk down and along a tree. Never here: what keys mean (Offline/Migration).
-// Invariants: no page is entered twice in one pass, so a pass ends; keys ascend strictly, and lie within
-// what their branches say.
+// BoltCursor.swift: iterates over a bucket in key order, validating everything it reads.
+// Belongs here: B+tree traversal. Never here: the meaning of keys (Offline/Migration).
+// Invariants: no page is visited twice, so iteration terminates; keys ascend strictly and respect their branch keys.
 
-/// A pass over the entries of one bucket; bytes are valid until the next `next()`.
+/// An iterator over the entries of one bucket; returned bytes are valid until the next call of `next()`.
 public final class BoltCursor {
-    /// A page on the way from the root to the present entry.
+    /// A page on the path from the root to the current entry.
     private struct Level {
         var page: BoltPage
         var buffer: BoltBuffer
         var position: Int
-        /// The least key that may follow on this page, nil for any.
+        /// The lower bound for keys on this page; nil if there is none.
         var keyMin: [UInt8]?
     }
 
@@ -22,7 +21,7 @@ public final class BoltCursor {
     private var lastKey: [UInt8] = []
     private var hasKey = false
     private var entry: BoltEntry?
-    /// Pages read so far in this pass, overflow included.
+    /// The number of pages read so far, including overflow pages.
     public private(set) var pagesRead: UInt64 = 0
 
     init(_ database: BoltDatabase, root: UInt64) {
@@ -31,7 +30,7 @@ public final class BoltCursor {
         visited = Array(repeating: 0, count: Int(database.pageCount / 64) + 1)
     }
 
-    /// A bucket that lies within the value of another page's entry.
+    /// Creates a cursor over an inline bucket, which is stored inside its parent entry's value.
     private init(_ database: BoltDatabase, inline value: UnsafeRawBufferPointer, page: UInt64)
         throws(BoltError)
     {
@@ -57,7 +56,7 @@ public final class BoltCursor {
     public var value: UnsafeRawBufferPointer {
         current.isBucket ? UnsafeRawBufferPointer(start: nil, count: 0) : current.value
     }
-    /// Whether a bucket hangs on the key.
+    /// Whether the current entry is a nested bucket.
     public var isBucket: Bool { current.isBucket }
 
     private var current: BoltEntry {
@@ -65,7 +64,7 @@ public final class BoltCursor {
         return entry
     }
 
-    /// The page that the present entry lies on.
+    /// The page that holds the current entry.
     public var pageNumber: UInt64 { levels.last?.page.number ?? 0 }
 
     /// Moves to the next entry; false at the end.
@@ -99,7 +98,7 @@ public final class BoltCursor {
         return false
     }
 
-    /// The entries of the bucket under the cursor.
+    /// Returns a cursor over the nested bucket at the current entry.
     public func openBucket() throws(BoltError) -> BoltCursor {
         guard current.isBucket else {
             throw .corrupt(page: pageNumber, reason: "a bucket was expected")
@@ -137,7 +136,7 @@ public final class BoltCursor {
         _ page: BoltPage, _ position: Int, _ key: UnsafeRawBufferPointer
     ) throws(BoltError) {
         let before = try page.child(position - 1).key
-        // All that came before lies below this key too.
+        // The branch key must also exceed every key already returned.
         guard boltIsLess(before, key), !hasKey || lastKey.withUnsafeBytes({ boltIsLess($0, key) })
         else {
             throw .corrupt(
@@ -158,7 +157,7 @@ public final class BoltCursor {
     }
 }
 
-/// The order of keys: by unsigned bytes, a prefix before its extensions.
+/// Compares keys lexicographically as unsigned bytes.
 func boltIsLess(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
     let count = min(a.count, b.count)
     for position in 0..<count where a[position] != b[position] {

@@ -1,9 +1,9 @@
-// BoltDatabase.swift: a bbolt file, read only: which state it holds, and its pages, each checked.
-// Belongs here: metas, reading a page with what follows it. Never here: trees (BoltCursor.swift).
-// Source: bbolt's rules for opening: the valid meta with the higher transaction counts.
-// The freelist is not looked at: what is reachable from the root is what there is.
+// BoltDatabase.swift: read-only access to a bbolt file, with validation of every page.
+// Belongs here: meta pages, reading a page with its overflow pages. Never here: tree traversal (BoltCursor.swift).
+// Source: bbolt's rules for opening: the valid meta page with the higher transaction ID wins.
+// The freelist is ignored; only pages reachable from the root are read.
 
-/// Where the bytes of a bbolt file come from.
+/// Random access to the bytes of a bbolt file.
 public protocol BoltSource: AnyObject {
     /// The length in bytes.
     var byteCount: UInt64 { get }
@@ -15,13 +15,13 @@ public protocol BoltSource: AnyObject {
 public final class BoltDatabase {
     let source: any BoltSource
     package let meta: BoltMeta
-    /// Why the other meta page does not count, if it is damaged: the last write may be missing.
+    /// The error in the other meta page, if that page is corrupt; the last transaction may then be missing.
     public let metaCorruption: BoltError?
     let pageSize: Int
 
-    /// Finds the newest state.
+    /// Opens the file at its newest valid meta page.
     ///
-    /// - Throws: `unrecognizedFormat` if neither meta page is one, `corrupt` if the file is shorter than it says.
+    /// - Throws: `unrecognizedFormat` if neither meta page is valid, `corrupt` if the file is truncated.
     public init(_ source: any BoltSource) throws(BoltError) {
         self.source = source
         let (found, corruption) = try Self.findMeta(source)
@@ -42,17 +42,17 @@ public final class BoltDatabase {
         }
     }
 
-    /// Pages up to the high-water mark.
+    /// The number of pages up to the high-water mark.
     public var pageCount: UInt64 { meta.highWater }
-    /// The number of the transaction that wrote this state.
+    /// The ID of the transaction that wrote the selected meta page.
     public var transaction: UInt64 { meta.transaction }
 
-    /// The entries of the root: one for each bucket.
+    /// Returns a cursor over the top-level buckets.
     public func buckets() throws(BoltError) -> BoltCursor {
         BoltCursor(self, root: meta.root)
     }
 
-    /// The entries of a bucket; nil if there is no such bucket.
+    /// Returns a cursor over a top-level bucket; nil if there is no such bucket.
     public func bucket(_ name: String) throws(BoltError) -> BoltCursor? {
         let cursor = try buckets()
         while try cursor.next() {
@@ -81,7 +81,7 @@ public final class BoltDatabase {
             case .failure(let error): return (meta, error)
             }
         case .failure(let error):
-            // The second page lies where the page size says, which only the second page says now.
+            // The second meta page's offset is the page size, which is unknown without the first, so try every size.
             for size in BoltFormat.pageSizes {
                 guard case .success(let meta)? = try readMeta(source, at: UInt64(size)),
                     meta.pageSize == size
@@ -92,7 +92,7 @@ public final class BoltDatabase {
         }
     }
 
-    /// The meta page at an offset; nil if the file ends before.
+    /// Reads the meta page at `offset`; returns nil if the file is too short.
     private static func readMeta(
         _ source: any BoltSource, at offset: UInt64
     ) throws(BoltError) -> Result<BoltMeta, BoltError>? {
@@ -115,7 +115,7 @@ public final class BoltDatabase {
         return .success(meta)
     }
 
-    /// Reads a page of a tree with its overflow into `buffer`, and checks its head.
+    /// Reads a branch or leaf page with its overflow pages into `buffer`, and validates its header.
     func readPage(_ number: UInt64, into buffer: BoltBuffer) throws(BoltError) -> BoltPage {
         guard number >= 2, number < pageCount else {
             throw .corrupt(page: number, reason: "it lies outside of the file's \(pageCount) pages")
@@ -150,7 +150,7 @@ public final class BoltDatabase {
     }
 }
 
-/// Memory that grows and is used again; confined to its owner.
+/// A reusable, growable buffer; not thread-safe.
 package final class BoltBuffer {
     package private(set) var bytes: UnsafeMutableRawBufferPointer
 
@@ -162,7 +162,7 @@ package final class BoltBuffer {
         bytes.deallocate()
     }
 
-    /// Makes room; what was there is lost when it grows.
+    /// Ensures the capacity; growing discards the contents.
     package func reserve(_ byteCount: Int) {
         guard byteCount > bytes.count else { return }
         bytes.deallocate()

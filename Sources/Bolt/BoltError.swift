@@ -1,18 +1,18 @@
-// BoltError.swift: why a bbolt file is not read any further, with the page.
-// Belongs here: the cases and their words. Never here: what an operator should do (Offline/).
+// BoltError.swift: errors from reading a bbolt file.
+// Belongs here: the cases and their messages. Never here: advice for operators (Offline/).
 
-/// What is wrong with a bbolt file.
+/// An error from reading a bbolt file.
 public enum BoltError: Error, Equatable, Sendable {
-    /// It is no bbolt file at all, or of a version that this reader does not know.
+    /// The file is not a bbolt file, or has an unsupported version.
     case unrecognizedFormat(reason: String)
-    /// A page says something that cannot be.
+    /// A page has invalid contents.
     case corrupt(page: UInt64, reason: String)
-    /// The system could not read it.
+    /// An I/O error occurred.
     case unreadable(reason: String)
 }
 
 extension BoltError: CustomStringConvertible {
-    /// One sentence with the place.
+    /// A one-sentence message, with the page number for corruption.
     public var description: String {
         switch self {
         case .unrecognizedFormat(let reason): "this is not an etcd database: \(reason)"

@@ -1,14 +1,14 @@
 // BoltFormat.swift: the bytes of a bbolt file: page headers, meta pages, elements.
-// Belongs here: offsets, sizes, checksums. Never here: walking (BoltCursor), writing order (BoltWriter).
+// Belongs here: offsets, sizes, checksums. Never here: traversal (BoltCursor), page layout (BoltWriter).
 // Source: bbolt's file format, version 2, checked against files of etcd 3.4 and 3.5. Little-endian.
 //
-//   page header 16: id 8, flags 2, count 2, overflow 4
-//   meta        64: magic 4, version 4, page size 4, flags 4, root page 8, root sequence 8, freelist 8,
-//                   high-water page 8, transaction 8, FNV-1a of the 56 bytes before 8
-//   leaf element 16: flags 4, position 4, key size 4, value size 4     branch element 16: position 4,
-//   key size 4, child 8; positions count from the element itself
+// Fields and their sizes in bytes; an element's position field is an offset from the element itself.
+//   page header    16: id 8, flags 2, count 2, overflow 4
+//   meta           64: magic 4, version 4, page size 4, flags 4, root page 8, root sequence 8, freelist 8,
+//                      high-water page 8, transaction 8, checksum 8 (FNV-1a of the preceding 56 bytes)
+//   leaf element   16: flags 4, position 4, key size 4, value size 4
+//   branch element 16: position 4, key size 4, child 8
 
-/// Sizes and marks of the format.
 enum BoltFormat {
     static let headerBytes = 16
     static let elementBytes = 16
@@ -19,15 +19,14 @@ enum BoltFormat {
     /// The flag of a leaf element whose value is a bucket.
     static let bucketFlag: UInt32 = 1
     static let pageSizes = (0...6).map { 1024 << $0 }
-    /// The greatest page with its overflow that is read at once; etcd's largest value is far below.
+    /// The maximum size of a page with its overflow pages; etcd's largest value is far smaller.
     static let pageRunBytesMax = 256 << 20
-    /// How deep a tree may be: with two children a page it would hold more than any disk.
+    /// The maximum tree depth; even with two children per page, a deeper tree would not fit on any disk.
     static let depthMax = 64
-    /// Stands for a freelist that is not stored.
+    /// The freelist page number that means no freelist is stored.
     static let noFreelist = UInt64.max
 }
 
-/// What a page is.
 enum BoltPageKind: UInt16, Sendable {
     case branch = 1
     case leaf = 2
@@ -35,7 +34,6 @@ enum BoltPageKind: UInt16, Sendable {
     case freelist = 0x10
 }
 
-/// The head of a page.
 struct BoltPageHeader: Equatable, Sendable {
     var id: UInt64
     var flags: UInt16
@@ -65,7 +63,6 @@ struct BoltPageHeader: Equatable, Sendable {
     }
 }
 
-/// A meta page's content.
 package struct BoltMeta: Equatable, Sendable {
     package var pageSize: UInt32
     var root: UInt64
@@ -83,7 +80,7 @@ package struct BoltMeta: Equatable, Sendable {
         self.transaction = transaction
     }
 
-    /// Reads 64 bytes behind a page header; says why they are none.
+    /// Parses and validates the 64 bytes that follow a meta page's header.
     static func read(_ bytes: UnsafeRawBufferPointer) -> Result<BoltMeta, BoltError> {
         guard bytes.boltInteger(at: 0, as: UInt32.self) == BoltFormat.magic else {
             return .failure(.unrecognizedFormat(reason: "no bbolt meta page"))
@@ -129,7 +126,7 @@ package struct BoltMeta: Equatable, Sendable {
 }
 
 extension UnsafeRawBufferPointer {
-    /// The integer at an offset; the caller has compared it with the size.
+    /// Reads a little-endian integer; the caller must have checked the bounds.
     package func boltInteger<Number: FixedWidthInteger>(
         at offset: Int, as type: Number.Type = Number.self
     )

@@ -1,15 +1,15 @@
-// BoltPage.swift: the elements of one page, compared with its size before anything is used.
+// BoltPage.swift: bounds-checked access to the elements of one page.
 // Belongs here: bounds of one page. Never here: order across pages (BoltCursor.swift).
-// Invariant: every range that this hands out lies within the page.
+// Invariant: every returned range lies within the page.
 
-/// A branch or leaf page in memory; valid as long as the memory.
+/// A view of a branch or leaf page; valid only as long as the underlying buffer.
 struct BoltPage {
     let bytes: UnsafeRawBufferPointer
     let number: UInt64
     let kind: BoltPageKind
     let count: Int
 
-    /// Checks that the elements' table fits, and that a branch has children.
+    /// Checks that the element table fits in the page, and that a branch has children.
     init(
         _ bytes: UnsafeRawBufferPointer, number: UInt64, kind: BoltPageKind, count: Int
     ) throws(BoltError) {
@@ -31,7 +31,7 @@ struct BoltPage {
         return BoltFormat.headerBytes + position * BoltFormat.elementBytes
     }
 
-    /// Bytes that an element points at; they lie behind the table and before the end.
+    /// Returns the byte range of an element's data, which must lie between the element table and the end of the page.
     private func range(_ position: Int, at offset: UInt32, count bytesCount: UInt64)
         throws(BoltError) -> Range<Int>
     {
@@ -47,7 +47,7 @@ struct BoltPage {
         return Int(start)..<Int(start + bytesCount)
     }
 
-    /// The child and the least key of a branch's element.
+    /// Returns a branch element's child page and that child's smallest key.
     func child(_ position: Int) throws(BoltError) -> (page: UInt64, key: UnsafeRawBufferPointer) {
         let start = element(position)
         let range = try range(
@@ -58,7 +58,6 @@ struct BoltPage {
         )
     }
 
-    /// A leaf's element.
     func entry(_ position: Int) throws(BoltError) -> BoltEntry {
         let start = element(position)
         let flags = bytes.boltInteger(at: start, as: UInt32.self)
@@ -78,7 +77,7 @@ struct BoltPage {
     }
 }
 
-/// A key with its value, or with the bucket that hangs on it; valid as long as its page.
+/// A key with its value or nested bucket; valid only as long as its page.
 struct BoltEntry {
     let key: UnsafeRawBufferPointer
     let value: UnsafeRawBufferPointer

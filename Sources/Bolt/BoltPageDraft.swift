@@ -1,25 +1,25 @@
-// BoltPageDraft.swift: a branch or leaf that is being filled, or of which only the size is counted.
-// Belongs here: elements, and when they fill a page. Never here: numbers of pages, trees (BoltWriter.swift).
-// Source: BoltFormat.swift. Both passes of a writer ask the same two rules: `hasSpace` and `byteCount`.
+// BoltPageDraft.swift: a branch or leaf page under construction; the sizing pass tracks only its size.
+// Belongs here: elements, and when a page is full. Never here: page numbers, trees (BoltWriter.swift).
+// Source: BoltFormat.swift. Both passes of the writer use `hasSpace` and `byteCount`, so their layouts agree.
 
-/// What goes into one page, or into one with pages behind it.
+/// The contents of one page, including any overflow pages.
 struct BoltPageDraft {
-    /// A page below a branch, with the least key in it.
+    /// A child page of a branch, with its smallest key.
     struct Child {
         var number: UInt64
         var keyBytes: Int
-        /// Empty while only sizes are counted.
+        /// Empty in the sizing pass.
         var key: [UInt8]
     }
 
     private struct Element {
-        /// Where its bytes begin behind the table.
+        /// The offset of the element's data from the end of the element table.
         var offset: UInt32
         var keyBytes: UInt32
-        /// Of a leaf.
+        /// Used only in leaf pages.
         var valueBytes: UInt32 = 0
         var flags: UInt32 = 0
-        /// Of a branch.
+        /// Used only in branch pages.
         var child: UInt64 = 0
     }
 
@@ -27,28 +27,27 @@ struct BoltPageDraft {
     private(set) var count = 0
     private(set) var firstKeyBytes = 0
     private var dataBytes = 0
-    /// Both are empty while only sizes are counted.
+    /// `elements` and `data` stay empty in the sizing pass.
     private var elements: [Element] = []
     private var data: [UInt8] = []
-    /// The last one of a branch.
     private var lastChild: Child?
 
-    /// - Parameter isSizing: whether only sizes are counted.
+    /// - Parameter isSizing: whether to track only sizes, as in the writer's first pass.
     init(isSizing: Bool) {
         self.isSizing = isSizing
     }
 
-    /// The page with its head.
+    /// The encoded size, including the page header.
     var byteCount: Int {
         BoltFormat.headerBytes + count * BoltFormat.elementBytes + dataBytes
     }
 
-    /// Whether another element with so many bytes fits into the page.
+    /// Whether another element with `bytes` of data fits in the page.
     func hasSpace(for bytes: Int) -> Bool {
         byteCount + BoltFormat.elementBytes + bytes <= BoltWriter.pageSize
     }
 
-    /// Empty while only sizes are counted.
+    /// Empty in the sizing pass.
     var firstKey: [UInt8] { Array(data.prefix(firstKeyBytes)) }
 
     mutating func count(keyBytes: Int, dataBytes: Int) {
@@ -64,7 +63,7 @@ struct BoltPageDraft {
             Element(
                 offset: UInt32(dataBytes), keyBytes: UInt32(key.count),
                 valueBytes: UInt32(value.count), flags: flags))
-        // As bytes that are bound they are copied in one go.
+        // Binding the buffers to UInt8 lets `append` use a bulk copy.
         data.append(contentsOf: key.assumingMemoryBound(to: UInt8.self))
         data.append(contentsOf: value.assumingMemoryBound(to: UInt8.self))
         count(keyBytes: key.count, dataBytes: key.count + value.count)
@@ -82,7 +81,7 @@ struct BoltPageDraft {
         count(keyBytes: child.keyBytes, dataBytes: child.keyBytes)
     }
 
-    /// Takes back the child that was appended last; once after each.
+    /// Removes the most recently appended child; valid at most once per append.
     mutating func removeLastChild() -> Child {
         guard let child = lastChild else { preconditionFailure("there is no child to remove") }
         lastChild = nil
@@ -103,13 +102,13 @@ struct BoltPageDraft {
         data.removeAll(keepingCapacity: true)
     }
 
-    /// Writes the table and the bytes behind it.
+    /// Appends the element table, followed by the keys and values.
     func appendContent(to output: inout [UInt8], isLeaf: Bool) {
         let tableBytes = elements.count * BoltFormat.elementBytes
         withUnsafeTemporaryAllocation(byteCount: tableBytes, alignment: 8) { table in
             for (position, element) in elements.enumerated() {
                 let start = position * BoltFormat.elementBytes
-                // Positions count from the element itself.
+                // bbolt's offsets are relative to the element itself.
                 let offset = UInt32(tableBytes - start) + element.offset
                 if isLeaf {
                     table.storeBolt(element.flags, at: start)

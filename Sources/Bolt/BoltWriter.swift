@@ -1,12 +1,12 @@
-// BoltWriter.swift: a new bbolt file as a stream: its pages in their order, from sorted entries given twice.
-// Belongs here: pages and their order in the file. Never here: what entries mean (Member/Records), where bytes go.
-// Source: BoltFormat.swift. Pages: 0 and 1 meta, 2 an empty freelist, then trees, bottom up. The metas name the last
-// page, so a first pass counts the pages that the second one writes. Memory: one page for each level of one tree.
+// BoltWriter.swift: streams a new bbolt file from sorted entries, in two passes.
+// Belongs here: the page layout of the file. Never here: the meaning of entries (Member/Records), I/O.
+// Source: BoltFormat.swift. Pages 0 and 1 are meta pages, page 2 is an empty freelist, and the trees follow bottom up.
+// The meta pages need the page count, so a sizing pass comes first. Memory use is one page per tree level.
 
-/// A bbolt file on its way; confined to one thread.
+/// A streaming writer of a bbolt file; confined to one thread.
 ///
-/// Each of two passes gives the same buckets with the same entries, one bucket after the other in any order, and ends
-/// with `finishPass`. From the second one on bytes gather in `output`, for the caller to take away.
+/// Both passes must supply the same buckets and entries, one bucket at a time in any order, and end with `finishPass`.
+/// During the second pass, bytes accumulate in `output`, which the caller drains.
 public final class BoltWriter {
     static let pageSize = 4096
     private static let firstTreePage: UInt64 = 3
@@ -14,15 +14,15 @@ public final class BoltWriter {
 
     private var nextPage = BoltWriter.firstTreePage
     private var roots: [(name: [UInt8], root: UInt64)] = []
-    /// The pages of the file with the one that names the buckets; nil in the first pass.
+    /// The page count and root page found by the sizing pass; nil during that pass.
     private var layout: (pageCount: UInt64, root: UInt64)?
-    /// What is written and not taken yet.
+    /// The encoded bytes that the caller has not drained yet.
     public var output: [UInt8] = []
 
     /// Begins the first pass.
     public init() {}
 
-    /// Whether pages are only counted: the bytes of keys and values are not needed yet.
+    /// Whether this is the first pass, which needs only the sizes of keys and values.
     public var isSizing: Bool { layout == nil }
 
     /// The length of the file; nil in the first pass.
@@ -33,9 +33,9 @@ public final class BoltWriter {
         BoltTreeWriter(self, name: Array(name.utf8))
     }
 
-    /// Ends a pass; the first one is followed by the head of the file.
+    /// Finishes a pass; after the first pass, emits the meta pages and the freelist.
     ///
-    /// - Returns: false if the second pass had other entries than the first: the file is worthless then.
+    /// - Returns: false if the second pass produced a different layout than the first, which makes the file invalid.
     public func finishPass() -> Bool {
         let tree = BoltTreeWriter(self, name: nil)
         for (name, root) in roots.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) {
@@ -59,7 +59,7 @@ public final class BoltWriter {
     }
 
     private func writeMetaAndFreelist(_ layout: (pageCount: UInt64, root: UInt64)) {
-        // Both metas name the same state; the one in page 0 counts.
+        // Both meta pages describe the same tree; page 0 has the higher transaction ID and wins.
         for page in [UInt64(0), 1] {
             BoltPageHeader(id: page, kind: .meta, count: 0, overflow: 0).append(to: &output)
             BoltMeta(
@@ -76,7 +76,7 @@ public final class BoltWriter {
         if let name { roots.append((name, root)) }
     }
 
-    /// Adds a page of a tree, with as many behind it as it needs; returns its number.
+    /// Appends a tree page and its overflow pages; returns its page number.
     fileprivate func append(_ page: BoltPageDraft, isLeaf: Bool) -> UInt64 {
         let number = nextPage
         let pages = (page.byteCount + Self.pageSize - 1) / Self.pageSize
@@ -91,7 +91,7 @@ public final class BoltWriter {
         return number
     }
 
-    /// Fills the last page of something with so many bytes.
+    /// Pads the output to a page boundary after `byteCount` bytes of content.
     private func pad(_ byteCount: Int) {
         let rest = byteCount % Self.pageSize
         guard rest > 0 else { return }
@@ -99,11 +99,11 @@ public final class BoltWriter {
     }
 }
 
-/// One bucket on its way: entries come in ascending order of their keys.
+/// A streaming writer of one bucket; entries must be added in ascending key order.
 public final class BoltTreeWriter {
     private let file: BoltWriter
     private let name: [UInt8]?
-    /// The leaf, then the branches above it.
+    /// The open page of each level, from the leaf up.
     private var levels: [BoltPageDraft]
     private var lastKey: [UInt8] = []
     private var isEmpty = true
@@ -114,7 +114,7 @@ public final class BoltTreeWriter {
         levels = [BoltPageDraft(isSizing: file.isSizing)]
     }
 
-    /// Adds an entry whose key is above all before it.
+    /// Adds an entry, whose key must be greater than all previous keys.
     public func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         add(key, value, flags: 0)
     }
@@ -132,14 +132,14 @@ public final class BoltTreeWriter {
         levels[0].append(key, value, flags: flags)
     }
 
-    /// Counts an entry in the first pass, which needs no more of it.
+    /// Accounts for an entry by its sizes alone; valid only in the first pass.
     public func count(keyBytes: Int, valueBytes: Int) {
         precondition(file.isSizing, "the second pass needs the bytes")
         flushIfFull(keyBytes + valueBytes)
         levels[0].count(keyBytes: keyBytes, dataBytes: keyBytes + valueBytes)
     }
 
-    /// Ends the bucket.
+    /// Writes the bucket's remaining pages.
     public func finish() {
         file.recordRoot(name, root: finishTree())
     }
@@ -158,7 +158,7 @@ public final class BoltTreeWriter {
         if levels[0].count > 0, !levels[0].hasSpace(for: dataBytes) { flush(0) }
     }
 
-    /// Writes a page and names it in the one above, which is written first if it is full.
+    /// Writes a page and adds it to its parent, flushing the parent first if that is full.
     private func flush(_ level: Int) {
         let number = file.append(levels[level], isLeaf: level == 0)
         let child = BoltPageDraft.Child(
@@ -169,7 +169,7 @@ public final class BoltTreeWriter {
 
     private func add(_ child: BoltPageDraft.Child, level: Int) {
         if level == levels.count { levels.append(BoltPageDraft(isSizing: file.isSizing)) }
-        // A branch has two children at least: the last one moves on to the next page.
+        // A branch needs at least two children, so carry the last child over to the next page.
         if levels[level].count > 2, !levels[level].hasSpace(for: child.keyBytes) {
             let last = levels[level].removeLastChild()
             flush(level)

@@ -1,8 +1,8 @@
-// CallMetadata.swift: the request headers of a call that etcd's services read, and who sent them.
+// CallMetadata.swift: the request headers that etcd's services read, and information about the client.
 // Belongs here: plain values. Never here: header parsing (RequestHeaders.swift).
 // Source: Rules.md G10, G11.
 
-/// The metadata of a call that the services look at; all else is dropped unseen.
+/// The call metadata that the services use; all other headers are discarded.
 public struct CallMetadata: Sendable {
     /// The auth token under the key `token`.
     public var token: String?
@@ -12,33 +12,31 @@ public struct CallMetadata: Sendable {
     public var hasLeader = false
     /// The version of the client library.
     public var clientAPIVersion: String?
-    /// Whether that version was not UTF-8.
+    /// Whether the client's version header was invalid UTF-8.
     public var hasMalformedClientAPIVersion = false
 
     /// Makes empty metadata.
     public init() {}
 }
 
-/// What was asked for on one connection and waits, as far as the server counts it.
-///
-/// It is confined to the connection's event loop.
+/// Counts the pending requests of one connection; confined to the connection's event loop.
 public final class ConnectionLoad: @unchecked Sendable {
     // Guarded by the connection's event loop.
 
-    /// Requests that wait.
+    /// The number of pending requests.
     public var requestCount = 0
-    /// Their encoded size.
+    /// The encoded size of the pending requests.
     public var byteCount = 0
-    /// Keepalives that wait for the replica.
+    /// The number of lease keepalives waiting for the replica.
     package var keepAliveCount = 0
-    /// Where the server counts what the connection's client does.
+    /// The server's usage statistics for this connection's client.
     package var account: AnyObject?
 
-    /// Makes that of a new connection.
+    /// Creates the counters of a new connection.
     public init() {}
 }
 
-/// Who is at the other end of a connection.
+/// The remote end of a connection.
 public struct PeerInfo: Sendable {
     /// Address and port, as `10.0.0.7:41234` or `[::1]:41234`.
     public var address: String
@@ -46,7 +44,7 @@ public struct PeerInfo: Sendable {
     public var certificateCommonName: String?
     /// Whether the connection is TLS.
     public var isTLS: Bool
-    /// What waits of the connection; all copies share it.
+    /// The connection's pending requests; all copies of this value share the counters.
     public let load = ConnectionLoad()
 
     /// Describes a peer.

@@ -1,16 +1,16 @@
-// PeerHello.swift: what a member says when it calls another, and what may be said to that.
-// Belongs here: plain values, which Transport carries and Member judges. Never here: their bytes
-// (PeerHello+Bytes.swift), who is refused (PeerDirectory.swift).
+// PeerHello.swift: the handshake that a member sends when it connects to a peer, and the possible replies.
+// Belongs here: plain values, which Transport carries and Member validates. Never here: their encoding
+// (PeerHello+Bytes.swift), admission decisions (PeerDirectory.swift).
 
-/// Who this member is to the others.
+/// The identity that this member presents to its peers.
 public struct PeerIdentity: Equatable, Sendable {
-    /// The cluster; 0 while a new member does not know it.
+    /// The cluster ID; 0 while a new member does not know it.
     public var clusterID: UInt64
-    /// This member; 0 while it has no id.
+    /// The member ID; 0 until one is assigned.
     public var memberID: UInt64
-    /// Its name, for people.
+    /// The member's name, for diagnostics.
     public var name: String
-    /// Its peer URL as others should know it, for people.
+    /// The advertised peer URL, for diagnostics.
     public var url: String
 
     /// Describes this member.
@@ -22,36 +22,36 @@ public struct PeerIdentity: Equatable, Sendable {
     }
 }
 
-/// What a connection is for; each has its own limits.
+/// The purpose of a peer connection; each channel has its own limits.
 public enum PeerChannel: UInt8, CaseIterable, Sendable {
     /// Raft messages.
     case log = 1
-    /// Requests that a follower hands to the leader.
+    /// Requests that a follower forwards to the leader.
     case forward
     /// A snapshot's pages.
     case snapshot
-    /// Questions of a member that is not in the cluster yet.
+    /// Requests from a member that has not joined the cluster yet.
     case bootstrap
 }
 
-/// Which history a member's data is of, and how far it has it.
+/// The cluster incarnation that a member's data belongs to, and the position of its log.
 public struct PeerHistory: Equatable, Sendable {
-    /// What tells its cluster from one that was begun anew under the same id; 0 is not known.
+    /// Distinguishes clusters that were bootstrapped with the same cluster ID; 0 if unknown.
     public var incarnation: UInt64
-    /// The term of its last log entry; 0 is not known.
+    /// The term of the last log entry; 0 if unknown.
     public var lastTerm: UInt64
-    /// The index of its last log entry.
+    /// The index of the last log entry.
     public var lastIndex: UInt64
     /// Whether no member has connected to this process yet.
     ///
     /// Members dial the URLs in their tables, so they never reach a copy of a member that runs somewhere else.
     public var hasNoInboundPeer = false
-    /// Whether, in addition, its own member table lists none of the peer URLs that it advertises.
+    /// Whether `hasNoInboundPeer` holds and the member's own table lists none of its advertised peer URLs.
     public var isURLUnconfirmed = false
-    /// Identifies the in-place migration that its data comes from; 0 if there was none, or it is not known.
+    /// Identifies the in-place migration that produced the member's data; 0 if there was none or it is unknown.
     public var migration: UInt64 = 0
 
-    /// A history; without arguments that of a member without data.
+    /// Creates a history; the defaults describe a member without data.
     public init(incarnation: UInt64 = 0, lastTerm: UInt64 = 0, lastIndex: UInt64 = 0) {
         self.incarnation = incarnation
         self.lastTerm = lastTerm
@@ -59,31 +59,31 @@ public struct PeerHistory: Equatable, Sendable {
     }
 }
 
-/// What a member that connects says about itself.
+/// The handshake message of a connecting member.
 public struct PeerHello: Equatable, Sendable {
     /// The versions of the protocol that this release speaks.
     public static let versions: ClosedRange<UInt16> = 1...9
 
-    /// The oldest protocol version it speaks.
+    /// The oldest protocol version that the sender supports.
     public var oldestVersion: UInt16
-    /// The newest protocol version it speaks.
+    /// The newest protocol version that the sender supports.
     public var newestVersion: UInt16
-    /// The cluster it belongs to; 0 is not known yet, only on the bootstrap channel.
+    /// The sender's cluster ID; 0 (unknown) is allowed only on the bootstrap channel.
     public var clusterID: UInt64
-    /// Its member id; 0 is none yet, only on the bootstrap channel.
+    /// The sender's member ID; 0 (unassigned) is allowed only on the bootstrap channel.
     public var from: UInt64
-    /// The member it wants to speak to; 0 is any.
+    /// The intended recipient's member ID; 0 for any member.
     public var to: UInt64
-    /// What the connection is for.
+    /// The purpose of the connection.
     public var channel: PeerChannel
-    /// Its name.
+    /// The sender's name.
     public var name: String
-    /// Its peer URL, not verified.
+    /// The sender's peer URL, which is not verified.
     public var url: String
-    /// What its data is.
+    /// The sender's incarnation and log position.
     public var history: PeerHistory
 
-    /// A hello of this release.
+    /// Creates a handshake with this release's protocol versions.
     public init(
         identity: PeerIdentity, history: PeerHistory = PeerHistory(), to: UInt64,
         channel: PeerChannel
@@ -104,7 +104,7 @@ public struct PeerHello: Equatable, Sendable {
 public enum PeerRefusal: UInt8, CaseIterable, Sendable {
     /// The other member belongs to another cluster.
     case wrongCluster = 1
-    /// The URL leads to another member than the one meant.
+    /// The URL reaches a different member than the intended one.
     case wrongMember
     /// The cluster does not know the member that connects.
     case unknownMember
@@ -112,18 +112,18 @@ public enum PeerRefusal: UInt8, CaseIterable, Sendable {
     case removedMember
     /// The members have no protocol version in common.
     case versionMismatch
-    /// The hello breaks the protocol.
+    /// The handshake violates the protocol.
     case malformed
-    /// There are as many connections as are allowed.
+    /// The connection limit is reached.
     case busy
-    /// The certificate is valid, but not one that may connect.
+    /// The certificate is valid, but not authorized to connect.
     case notAllowed
 }
 
-/// What the caller says to a hello.
+/// The decision on an incoming handshake.
 public enum PeerAdmission: Equatable, Sendable {
     /// The member may connect.
     case accept
-    /// It may not; the text tells its operator what to do.
+    /// The connection is refused; the text tells the connecting member's operator what to do.
     case refuse(PeerRefusal, String)
 }

@@ -4,12 +4,12 @@
 
 /// The result of decoding a text.
 public struct PercentDecoding {
-    /// The decoded text, in which a malformed escape stands for itself.
+    /// The decoded bytes; malformed escapes are copied unchanged.
     public private(set) var bytes: [UInt8] = []
     /// The index of the first malformed escape in the input; nil if there is none.
     public private(set) var firstMalformed: Int?
 
-    /// Decodes a text; forms write a space as `+`.
+    /// Decodes a text; set `plusIsSpace` for form encoding.
     public init(_ text: ArraySlice<UInt8>, plusIsSpace: Bool) {
         bytes.reserveCapacity(text.count)
         var index = text.startIndex

@@ -1,6 +1,5 @@
-// RPCMethod.swift: what Transport knows of a method: its path, who may send how many messages, and
-// whether its calls have an end. Belongs here: the description. Never here: the lookup
-// (MethodTable.swift), message types (Etcd/Wire).
+// RPCMethod.swift: Transport's description of an RPC method: its path, streaming kind and lifetime.
+// Belongs here: the description. Never here: the lookup (MethodTable.swift), message types (Etcd/Wire).
 
 /// How many messages each side of a method sends.
 public enum RPCKind: Sendable {
@@ -12,13 +11,13 @@ public enum RPCKind: Sendable {
     case bidi
 }
 
-/// One method the server answers.
+/// An RPC method that the server implements.
 public struct RPCMethod: Sendable {
     /// The `:path` of its calls, such as `/etcdserverpb.KV/Range`.
     public var path: String
     /// How many messages each side sends.
     public var kind: RPCKind
-    /// Whether its calls may wait for ever: a listener that is drained ends them.
+    /// Whether calls may stay open indefinitely; a draining listener cancels such calls.
     public var isLongLived: Bool
 
     /// Describes a method.

@@ -1,4 +1,4 @@
-// RPCStatus.swift: the outcome of a call as gRPC names it.
+// RPCStatus.swift: the gRPC status of a call.
 // Belongs here: the code numbers and the pair of code and text. Never here: which error gets which
 // code (ErrorMap.swift). Source: gRPC "Status codes and their use"; numbers are those on the wire.
 
@@ -23,11 +23,11 @@ public enum GRPCCode: UInt8, CaseIterable, Sendable {
     case unauthenticated
 }
 
-/// The status a call ends with.
+/// The final status of a call.
 public struct RPCStatus: Error, Equatable, Sendable {
     /// The canonical code.
     public var code: GRPCCode
-    /// The text for people; Transport percent-encodes it on the wire.
+    /// The human-readable message; Transport percent-encodes it on the wire.
     public var message: String
 
     /// Makes a status from a code and a text.
@@ -39,6 +39,6 @@ public struct RPCStatus: Error, Equatable, Sendable {
     /// The status of a call that succeeded.
     public static let ok = RPCStatus(.ok)
 
-    /// The status of a call whose deadline passed, in the words of Go's gRPC.
+    /// The status of a call whose deadline passed, with the same message as grpc-go.
     package static let deadlineExceeded = RPCStatus(.deadlineExceeded, "context deadline exceeded")
 }

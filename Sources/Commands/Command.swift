@@ -1,16 +1,15 @@
-// Command.swift: a command of the program besides serving.
-// Belongs here: running one, its exit status. Never here: what each does, which there are (Commands.swift).
+// Command.swift: a subcommand of the `martlet` executable.
+// Belongs here: running a command, its exit status. Never here: implementations, the list of commands (Commands.swift).
 
 internal import Offline
 
-/// A command of the program besides serving.
 struct Command: Sendable {
-    /// Its words, "snapshot restore".
+    /// The command's name, such as `["snapshot", "restore"]`.
     let words: [String]
     /// Other one-word names, which the list of commands does not show.
     let aliases: [String]
     let spec: CommandSpec
-    /// The exit status of any error, for a command whose other statuses have meanings of their own.
+    /// If set, the exit status for every error; for commands that give other statuses their own meaning.
     private let failureStatus: Int32?
     let run: @Sendable (CommandFlags) throws(CommandError) -> Void
 
@@ -22,7 +21,7 @@ struct Command: Sendable {
         (self.aliases, self.failureStatus) = (aliases, failureStatus)
     }
 
-    /// Runs it; returns the process's exit status.
+    /// Parses the arguments and runs the command; returns the process's exit status.
     func execute(_ arguments: [String]) -> Int32 {
         do throws(CommandError) {
             let flags = try CommandFlags(arguments, spec: spec)

@@ -1,5 +1,5 @@
-// CommandFlags.swift: the words behind a command: its files, its flags, and those it shares with the server.
-// Belongs here: splitting and reading them. Never here: what a command does (…Command.swift).
+// CommandFlags.swift: a command's arguments: files, its own flags, and flags shared with the server.
+// Belongs here: parsing arguments. Never here: what a command does (…Command.swift).
 // Source: the documentation of Go's flag package: -f v, --f v, --f=v, booleans without value.
 
 internal import Etcd
@@ -7,10 +7,8 @@ internal import Machine
 internal import Offline
 internal import Settings
 
-/// One flag of a command.
 struct CommandFlag: Sendable {
     let name: String
-    /// One letter that stands for the name.
     let short: String?
     let isBoolean: Bool
     /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
@@ -31,19 +29,19 @@ struct CommandFlag: Sendable {
     }
 }
 
-/// What a command takes.
+/// A command's syntax and help text.
 struct CommandSpec: Sendable {
-    /// "snapshot restore FILE".
+    /// The usage line, such as "snapshot restore FILE".
     let usage: String
     /// A few words for the list of commands.
     let purpose: String
     let summary: String
-    /// How many words it takes that are no flags.
+    /// The required number of positional arguments.
     let fileCount: Int
-    /// Whether there may be more.
+    /// Whether more than `fileCount` positional arguments are allowed.
     let takesMoreFiles: Bool
     let flags: [CommandFlag]
-    /// Flags of the server that it takes too, with the same meaning.
+    /// The server flags that the command also accepts, with the same meaning.
     let shared: [String]
 
     init(
@@ -59,12 +57,12 @@ struct CommandSpec: Sendable {
         self.shared = shared
     }
 
-    /// The words that call the command.
+    /// The command's name, taken from the start of `usage`.
     var name: String {
         usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
     }
 
-    /// The flags that say which cluster a new store is of.
+    /// The flags that define a new store's member and cluster.
     static let clusterFlags = [
         "name", "data-dir", "wal-dir", "initial-cluster", "initial-cluster-token",
         "initial-advertise-peer-urls",
@@ -89,7 +87,6 @@ struct CommandSpec: Sendable {
     }
 }
 
-/// The words behind a command, split.
 struct CommandFlags {
     let files: [String]
     let wantsHelp: Bool
@@ -154,31 +151,29 @@ struct CommandFlags {
         return texts[name] ?? flag.defaultText
     }
 
-    /// The words that are no flags, without the end of an unquoted `--to 10m ago`.
+    /// The positional arguments, without the stray "ago" of an unquoted `--to 10m ago`.
     var operands: [String] {
         let hasAge = ["to", "from", "since"].contains { texts[$0].flatMap(GoDuration.parse) != nil }
         return hasAge ? files.filter { $0 != "ago" } : files
     }
 
-    /// Whether a flag stands on the command line.
     func isGiven(_ name: String) -> Bool {
         texts[name] != nil || sharedArguments.contains { $0.hasPrefix("--\(name)=") }
     }
 
-    /// Ends the command if one of these flags asks for anything, and says what they are for.
+    /// Throws a usage error with `reason` if any of these flags has a non-default value.
     func refuse(_ names: [String], _ reason: String) throws(CommandError) {
         guard let name = names.first(where: isNonDefault) else { return }
         throw .usage("--\(name) \(reason)")
     }
 
-    /// Says that these flags change nothing, if they ask for anything.
+    /// Warns that each of these flags has no effect, if it has a non-default value.
     func warnIneffective(_ names: [String], _ reason: String) {
         for name in names where isNonDefault(name) {
             Console.warn("martlet: --\(name) has no effect: \(reason)")
         }
     }
 
-    /// Whether a flag is given, and not as it is without.
     private func isNonDefault(_ name: String) -> Bool {
         guard let flag = spec.flags.first(where: { $0.name == name }) else { return false }
         let text = text(name)
@@ -213,11 +208,11 @@ struct CommandFlags {
         return value
     }
 
-    /// The server's settings as far as the command shares them: by its flags, or else by the server's variables.
+    /// Loads the server settings that the command shares, from its flags or else the server's environment variables.
     ///
-    /// Says which variables it uses, because they decide which files are changed. They describe one member, so none of
-    /// them counts if --data-dir or --name is not that member's.
-    /// - Returns: also the names of the settings that were given in either way.
+    /// Prints the variables used, because they decide which files are changed. The variables describe one member, so
+    /// all are ignored if --data-dir or --name refers to a different member.
+    /// - Returns: the configuration, and the names of the settings given by a flag or a variable.
     func settings() throws(CommandError) -> (configuration: Configuration, given: [String]) {
         let environment = ProcessArguments.environment
         let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
@@ -240,13 +235,12 @@ struct CommandFlags {
         }
     }
 
-    /// The same without the names.
     func configuration() throws(CommandError) -> Configuration { try settings().configuration }
 
-    /// What --bump-revision and --mark-compacted ask for.
+    /// Parses --bump-revision and --mark-compacted.
     func bump() throws(CommandError) -> RevisionBump {
         let amount = try integer("bump-revision", in: 0...RevisionBump.amountMax)
-        // Where both are on by default, the one switches the other off.
+        // If both are on by default, --bump-revision=0 also turns off --mark-compacted.
         let marksCompacted =
             try boolean("mark-compacted") && (amount > 0 || isGiven("mark-compacted"))
         let bump = RevisionBump(amount: amount, marksCompacted: marksCompacted)
@@ -258,9 +252,7 @@ struct CommandFlags {
         return bump
     }
 
-    /// The flags of `bump`.
-    ///
-    /// - Parameter amount: what is added to the revision if they say nothing; 0 where clients have seen no newer ones.
+    /// Defines --bump-revision and --mark-compacted; `amount` is 0 if clients cannot have seen newer revisions.
     static func bumpFlags(default amount: Int64) -> [CommandFlag] {
         [
             CommandFlag(

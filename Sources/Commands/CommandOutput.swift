@@ -1,17 +1,17 @@
-// CommandOutput.swift: results on standard output, in the forms of etcd's tools.
+// CommandOutput.swift: prints command results in the output formats of etcd's tools.
 // Belongs here: simple, table and json. Never here: what is shown (the commands).
 // Source: etcdutl/README.md of etcd.
 
 internal import Offline
 
-/// How a result is shown: -w.
+/// The output format that `-w` selects.
 enum WriteOutFormat: String, CaseIterable {
     case simple, table, json
 }
 
 /// A row of named values.
 struct OutputRow {
-    /// A value with its name in JSON and in a table.
+    /// A value with its JSON key and its table heading.
     struct Field {
         let key: String
         let title: String
@@ -20,9 +20,9 @@ struct OutputRow {
 
     enum Value: Equatable {
         case number(Int64)
-        /// Bytes: a person reads "20 kB", a program the number.
+        /// A byte count: "20 kB" in text, a plain number in JSON.
         case size(UInt64)
-        /// A checksum: hexadecimal for people.
+        /// A checksum: hexadecimal in text, decimal in JSON.
         case hash(UInt32)
         case text(String)
     }

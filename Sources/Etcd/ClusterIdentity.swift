@@ -1,30 +1,27 @@
-// ClusterIdentity.swift: the ids a member and its cluster get at the first start. Belongs here: the
-// ids' formula. Never here: what must agree before they are used (Settings), ids read back from
-// disk. Source: Rules.md G17: member id = SHA-1(sorted peer URLs + token), cluster id =
-// SHA-1(member ids), first 8 bytes.
+// ClusterIdentity.swift: derives member and cluster IDs at the first start.
+// Belongs here: the formulas. Never here: validating their inputs (Settings), IDs loaded from disk.
+// Source: Rules.md G17: member ID = SHA-1(sorted peer URLs + token), cluster ID = SHA-1(member IDs), first 8 bytes.
 
 internal import COpenSSL
 
-/// The formulas of ids.
 package enum ClusterIdentity {
-    /// The id of a member that stands in `--initial-cluster`.
+    /// Returns the ID of a member listed in `--initial-cluster`.
     package static func memberID(peerURLs: [EndpointURL], token: String) -> UInt64 {
         let urls = peerURLs.map(\.description).sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         return firstEightBytes(Array((urls.joined() + token).utf8))
     }
 
-    /// The id of a member that is added while the cluster runs.
+    /// Returns the ID of a member added to a running cluster.
     ///
-    /// - Parameter nonce: stands where etcd has the second of the addition; drawn at random, so that the
-    ///   same URLs never give the same id twice (G18).
+    /// - Parameter nonce: a random value in place of etcd's timestamp, so that the same URLs never reuse an ID (G18).
     package static func addedMemberID(peerURLs: [String], nonce: UInt64) -> UInt64 {
         let urls = peerURLs.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         return firstEightBytes(Array((urls.joined() + "\(nonce)").utf8))
     }
 
-    /// The id of the cluster that some members found together.
+    /// Returns the ID of the cluster that the given initial members bootstrap.
     ///
-    /// - Parameter content: numbers that tell what they begin with; none if that is nothing, as with etcd.
+    /// - Parameter content: values that identify the initial data; empty for an empty store, which matches etcd's ID.
     package static func clusterID(memberIDs: [UInt64], content: [UInt64] = []) -> UInt64 {
         let numbers = memberIDs.sorted() + content
         let bytes = numbers.flatMap { number in
@@ -44,6 +41,6 @@ package enum ClusterIdentity {
 }
 
 extension UInt64 {
-    /// The number as etcd's tools print ids (G19).
+    /// The ID in hexadecimal, as etcd's tools print it (G19).
     package var idText: String { String(self, radix: 16) }
 }

@@ -1,29 +1,27 @@
-// EndpointURL.swift: the URLs of etcd's flags: where to listen and what to advertise. Belongs here:
-// their one grammar and the extra rule for addresses one binds to. Never here: opening sockets.
-// Source: etcd 3.5.16, observed: scheme, host:port, no path; a bound host is an address or
-// localhost; any host may stand in brackets, not only one of IPv6.
+// EndpointURL.swift: the listen and advertise URLs in etcd's flags.
+// Belongs here: the URL grammar, and the extra rule for bind addresses. Never here: opening sockets.
+// Source: etcd 3.5.16, observed: scheme, host:port, no path; a bind host is an IP address or localhost; brackets are
+// allowed around any host, not only IPv6 addresses.
 
 /// One URL of a list such as `--listen-client-urls`.
 package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
-    /// What is spoken there, and over what.
     package enum Scheme: String, Sendable, CaseIterable {
         case http, https, unix, unixs
 
-        /// Whether TLS is spoken.
+        /// Whether the scheme uses TLS.
         package var isSecure: Bool { self == .https || self == .unixs }
-        /// Whether the place is a file of a Unix socket instead of an address and port.
+        /// Whether the URL names a Unix socket file rather than a host and port.
         package var isUnix: Bool { self == .unix || self == .unixs }
     }
 
     package let scheme: Scheme
-    /// The host without the brackets of IPv6; for a Unix socket the path of its file.
+    /// The host without IPv6 brackets, or the path of a Unix socket.
     package let host: String
     /// The port; 0 for a Unix socket.
     package let port: Int
-    /// The URL with its scheme in lower case, as it enters member ids and member lists.
+    /// The URL with a lowercase scheme, as used in member IDs and member lists.
     package let description: String
 
-    /// Reads one URL.
     package init(_ text: String) throws(ValueError) {
         let formatError = ValueError(
             expected: "URLs of the form scheme://host:port (http, https, unix or unixs)")
@@ -49,7 +47,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         port = parsedPort
     }
 
-    /// The URL of a host by its name or address, which the caller has checked.
+    /// Builds a URL from a host name or address that the caller has validated.
     package init(scheme: Scheme, host: String, port: Int) {
         self.scheme = scheme
         self.host = host
@@ -58,7 +56,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         description = "\(scheme.rawValue)://\(name):\(port)"
     }
 
-    /// "host:port", "[v6]:port" or "[host]:port".
+    /// Splits "host:port", "[v6]:port" or "[host]:port".
     private static func split(
         _ authority: Substring, else formatError: ValueError
     ) throws(ValueError) -> (String, Int) {
@@ -78,18 +76,18 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         return (String(host), Int(port))
     }
 
-    /// The host that a certificate has to name; of a Unix socket what stands before the port, if its file is named so.
+    /// The host that a certificate must name; for a Unix socket named `host:port`, the part before the port.
     package var certificateHost: String {
         guard scheme.isUnix, let colon = host.lastIndex(of: ":") else { return host }
         return String(host[..<colon])
     }
 
-    /// Whether a listener can bind here without asking a name server.
+    /// Whether a listener can bind to this URL without a DNS lookup.
     package var isBindable: Bool {
         scheme.isUnix || host == "localhost" || IPAddressText.isAddress(host)
     }
 
-    /// Reads a comma-separated list without its repetitions and blanks; an empty text is an empty list.
+    /// Parses a comma-separated list, dropping duplicates and whitespace; blank text yields an empty list.
     package static func list(_ text: String) throws(ValueError) -> [EndpointURL] {
         var urls: [EndpointURL] = []
         for item in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -102,7 +100,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         return urls
     }
 
-    /// Reads a list of places to listen at.
+    /// Parses a list of listen URLs.
     package static func bindList(_ text: String) throws(ValueError) -> [EndpointURL] {
         let urls = try list(text)
         guard urls.allSatisfy(\.isBindable) else {
@@ -112,7 +110,6 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         return urls
     }
 
-    /// Reads a list of URLs that others connect to.
     package static func advertisedList(_ text: String) throws(ValueError) -> [EndpointURL] {
         let urls = try list(text)
         guard urls.allSatisfy({ !$0.host.isEmpty }) else {
@@ -122,12 +119,11 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Recognises the text of IP addresses.
+/// Validates the textual form of IP addresses.
 package enum IPAddressText {
-    /// Whether the text is an IPv4 or IPv6 address.
     package static func isAddress(_ text: some StringProtocol) -> Bool { isV4(text) || isV6(text) }
 
-    /// Four decimal numbers without leading zeros.
+    /// Whether the text is four decimal octets without leading zeros.
     package static func isV4(_ text: some StringProtocol) -> Bool {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         return parts.count == 4
@@ -137,7 +133,7 @@ package enum IPAddressText {
             }
     }
 
-    /// Groups of up to four hexadecimal digits, at most one "::", perhaps an IPv4 tail and a zone.
+    /// Whether the text is an IPv6 address, optionally with one "::", an IPv4 suffix and a zone.
     package static func isV6(_ text: some StringProtocol) -> Bool {
         let address = text.prefix { $0 != "%" }
         guard address.contains(":"), address.count == text.count || !text.hasSuffix("%") else {
@@ -150,7 +146,7 @@ package enum IPAddressText {
         return head + tail <= 7
     }
 
-    /// How many 16-bit groups the text holds; nil when one of them is none.
+    /// Counts the 16-bit groups in the text; returns nil if any group is invalid.
     private static func groupCount(_ text: String, mayEndInV4: Bool) -> Int? {
         guard !text.isEmpty else { return 0 }
         let groups = text.split(separator: ":", omittingEmptySubsequences: false)
@@ -168,7 +164,7 @@ package enum IPAddressText {
 }
 
 extension String {
-    /// What stands before and after the first occurrence of a separator.
+    /// Splits at the first occurrence of `separator`; the second part is nil if there is none.
     package func splitOnce(at separator: String) -> (String, String?) {
         guard let range = firstRange(of: separator) else { return (self, nil) }
         return (String(self[..<range.lowerBound]), String(self[range.upperBound...]))
@@ -176,7 +172,7 @@ extension String {
 }
 
 extension EndpointURL {
-    /// A URL that another member's list has; nil if it is none.
+    /// Parses a URL, such as one from a member list; returns nil if it is invalid.
     package init?(valid text: String) {
         do throws(ValueError) {
             try self.init(text)

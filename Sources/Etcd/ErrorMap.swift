@@ -1,17 +1,17 @@
 // ErrorMap.swift: every error text and code that the etcd services send, in one table.
-// Belongs here: text, code, and the text inside a watch answer. Never here: when each occurs.
-// Source: etcd's rpctypes/error.go; etcd 3.5.16. Go clients recognise an error by its text alone: never edit one.
+// Belongs here: messages, codes and watch cancel reasons. Never here: when each error occurs.
+// Source: etcd's rpctypes/error.go; etcd 3.5.16. Go clients identify errors by their text alone, so never edit one.
 
 package import Calls
 
 /// An error that a client of the KV, Watch, Lease, Maintenance, Cluster or Auth service can get.
 ///
-/// The raw value is the text on the wire; `code` is the code on the wire, which for two of them is
-/// Unknown although etcd declares another, because its server returns them without a status.
+/// The raw value is the message on the wire. For two errors `code` is Unknown although etcd declares another code,
+/// because etcd's server returns them without a gRPC status.
 package enum EtcdError: String, Error, CaseIterable, Sendable {
     // KV
     case emptyKey = "etcdserver: key is not provided"
-    /// Also the answer to an operation of a transaction in which no member is set (rule T7).
+    /// Also returned for a transaction operation that has no request set (rule T7).
     case keyNotFound = "etcdserver: key not found"
     case valueProvided = "etcdserver: value is provided"
     case leaseProvided = "etcdserver: lease is provided"
@@ -22,7 +22,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case futureRevision = "etcdserver: mvcc: required revision is a future revision"
     case noSpace = "etcdserver: mvcc: database space exceeded"
     case requestTooLarge = "etcdserver: request is too large"
-    /// An answer past the bounds of `RangeLimits`: the code, and how the text begins, are those of Go's gRPC.
+    /// A response exceeds `RangeLimits`; the code and the start of the message match grpc-go.
     case responseTooLarge = "grpc: trying to send message larger than max: ask for fewer keys"
     /// There was no memory for the response to a write.
     case responseDropped =
@@ -77,31 +77,31 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case permissionNotGranted = "etcdserver: permission is not granted to the role"
     case authNotEnabled = "etcdserver: authentication is not enabled"
     case invalidAuthManagement = "etcdserver: invalid auth management"
-    /// While v3 auth is on, its root replaces the users of API v2: an anonymous caller must not bring that about.
+    /// Enabling v3 auth overrides the users of API v2, which an anonymous caller must not be able to do.
     case v2AuthEnabled =
         "auth: v2 auth is enabled, and v3 auth would override it: disable v2 auth first"
-    /// A login where only the key to verify tokens is given.
+    /// A login on a member that has only the key for verifying tokens.
     case verifyOnlyKey = "auth: token signing attempted with verify-only key"
-    /// bcrypt looks at no more of a password, so a longer one is refused rather than cut.
+    /// bcrypt ignores bytes beyond the 72nd, so a longer password is refused rather than truncated.
     case passwordTooLong = "bcrypt: password length exceeds 72 bytes"
-    /// bcrypt's library takes a NUL for the end of a password.
+    /// The bcrypt library treats NUL as the end of the password.
     case passwordContainsNUL = "bcrypt: a password must not hold a NUL"
-    /// More passwords wait to be hashed than may, or this member is stalled; nothing was done.
+    /// The password hashing queue is full, or this member is stalled; the request had no effect.
     ///
-    /// After this text alone does Go's client send Authenticate again (clientv3, isSafeRetryMutableRPC); another code
-    /// would close its watches for good.
+    /// The Go client retries Authenticate only after this exact message (clientv3, isSafeRetryMutableRPC); another code
+    /// would close its watches permanently.
     case tooManyPasswords = "there is no connection available"
-    /// A hash that a client made itself, and that is none.
+    /// A client-supplied password hash is malformed.
     case invalidPasswordHash = "auth: hashedPassword must be the base64 of a bcrypt hash"
     // Lock and Election
     case sessionExpired = "mutex: session is expired"
-    /// Unlike etcd, where a campaign whose own key is gone wins.
+    /// The candidate's own key was deleted; in etcd, such a campaign wins.
     case campaignExpired = "election: session is expired"
     case electionNoLeader = "election: no leader"
     case electionNotLeader = "election: not leader"
     case leaderFieldMissing = "\"leader\" field must be provided"
 
-    // Any service: who may call, and whether the cluster can answer
+    // Any service: authentication, authorization and availability
     case userNameEmpty = "etcdserver: user name is empty"
     case permissionDenied = "etcdserver: permission denied"
     case invalidAuthToken = "etcdserver: invalid auth token"
@@ -123,7 +123,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case corrupt = "etcdserver: corrupt cluster"
     case canceled = "etcdserver: request canceled"
     case deadlineExceeded = "etcdserver: context deadline exceeded"
-    /// A proposal made while no leader is known (rule G8): the same without etcd's prefix.
+    /// A proposal timed out while no leader was known (rule G8); `deadlineExceeded` without the "etcdserver" prefix.
     case contextDeadlineExceeded = "context deadline exceeded"
 
     /// The gRPC code on the wire.
@@ -171,31 +171,30 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         }
     }
 
-    /// The status that ends the call.
     package var status: RPCStatus {
         RPCStatus(code, rawValue)
     }
 }
 
-/// Texts of `cancel_reason` in an answer that refuses or ends one watch of a stream.
+/// The `cancel_reason` texts of a response that rejects or cancels one watch on a stream.
 package enum WatchCancelReason {
     /// A watch id that is in use on the stream (rule W2).
     package static let duplicateWatchID = "mvcc: duplicate watch ID provided on the WatchStream"
     /// A range that holds no key (rule W3).
     package static let emptyRange = "mvcc: watcher range is empty"
-    /// A negative start revision (rule W7); for one that is compacted the text stays empty (W6).
+    /// A negative start revision (rule W7); a compacted start revision gets an empty reason instead (W6).
     package static let negativeRevision = EtcdError.compacted.rawValue
 
-    /// The text for a watch that the caller may not have (rule W20).
+    /// Returns the reason for a watch that the caller is not authorized to create (rule W20).
     ///
-    /// Clients compare the whole text, with the prefix that Go's gRPC puts before an error.
+    /// Clients compare the whole text, including grpc-go's error prefix.
     package static func refused(_ status: RPCStatus) -> String {
         "rpc error: code = \(status.code.goName) desc = \(status.message)"
     }
 }
 
 extension WireError {
-    /// The status of a unary call whose request cannot be decoded; the code is gRPC's own choice.
+    /// The status of a unary call whose request cannot be decoded; the code matches gRPC's.
     package var unaryStatus: RPCStatus {
         status(prefix: "grpc: error unmarshalling request: ")
     }
@@ -205,7 +204,7 @@ extension WireError {
         status(prefix: "grpc: failed to unmarshal the received message: ")
     }
 
-    /// A transaction past the decoder's bound is past max-txn-ops too, and gets that answer.
+    /// Builds the status; a transaction over the decoder's item limit also exceeds max-txn-ops, and gets that error.
     private func status(prefix: String) -> RPCStatus {
         if case .tooManyItems = self { return EtcdError.tooManyOperations.status }
         return RPCStatus(.internal, prefix + description)

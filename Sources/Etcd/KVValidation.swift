@@ -1,12 +1,11 @@
-// KVValidation.swift: what can be said of a KV request without looking at the store.
+// KVValidation.swift: stateless validation of KV requests.
 // Belongs here: checks an event loop makes before a request is queued. Never here: checks against state (Executor).
-// Source: Rules.md R1, R12, P4, P6, T5-T7, W22 (one reading of range_end, in KeyBounds).
+// Source: Rules.md R1, R12, P4, P6, T5-T7, W22 (KeyBounds is the only interpretation of range_end).
 
 package import Storage
 
-/// The one reading of a request's key and range_end (R1, W22).
+/// The key range that a request's key and range_end denote (R1, W22).
 package struct KeyBounds: Hashable, Sendable {
-    /// Where the range ends.
     package enum End: Hashable, Sendable {
         case single
         case unbounded
@@ -32,7 +31,6 @@ package struct KeyBounds: Hashable, Sendable {
         }
     }
 
-    /// Whether a key lies inside.
     package func contains(_ key: Bytes) -> Bool {
         switch end {
         case .single: key == start
@@ -41,7 +39,7 @@ package struct KeyBounds: Hashable, Sendable {
         }
     }
 
-    /// Lends the bounds to a call of Storage.
+    /// Passes the bounds to `body` as the raw buffers that Storage expects.
     @inline(__always)
     package func withBounds<Result, Failure: Error>(
         _ body: (UnsafeRawBufferPointer, RangeEnd) throws(Failure) -> Result
@@ -64,7 +62,7 @@ extension RangeRequest {
 
     package func validate() throws(EtcdError) {
         guard !key.isEmpty else { throw .emptyKey }
-        // Nothing could be sorted by it. An order that nobody knows is none (`isInKeyOrder`).
+        // An unknown sort target is an error, but an unknown sort order is treated as NONE (`isInKeyOrder`).
         guard (0...4).contains(sortTarget.rawValue) else { throw .invalidSortOption }
     }
 }
@@ -86,7 +84,7 @@ extension DeleteRangeRequest {
 }
 
 extension TxnRequest {
-    /// Whether no operation, taken or not, can write (T4).
+    /// Whether both branches contain only range operations (T4).
     package var isReadOnly: Bool {
         for operation in success + failure {
             guard case .range = operation else { return false }
@@ -94,7 +92,7 @@ extension TxnRequest {
         return true
     }
 
-    /// Whether a read-only transaction may be answered from local state (T4).
+    /// Whether a read-only transaction may be served from local state (T4).
     package var isSerializable: Bool {
         for operation in success + failure {
             guard case .range(let range) = operation, range.serializable else { return false }
@@ -102,7 +100,7 @@ extension TxnRequest {
         return true
     }
 
-    /// Checks shape and keys (T5-T7).
+    /// Validates the operation counts, each operation, and the absence of duplicate keys (T5-T7).
     ///
     /// - Parameter operationsMax: `--max-txn-ops`.
     package func validate(operationsMax: Int) throws(EtcdError) {
@@ -128,10 +126,9 @@ extension TxnRequest {
     }
 }
 
-/// The keys that one path of a transaction puts and deletes; duplicates are refused while collecting (T5).
+/// The keys that one branch of a transaction puts and deletes; duplicates are refused during collection (T5).
 ///
-/// Of two collections the smaller goes into the larger, so that the cost hardly grows faster than their size, however
-/// transactions are nested.
+/// The smaller set is always merged into the larger, which keeps the cost near-linear for any nesting.
 private struct TouchedKeys {
     private var puts: Set<Bytes> = []
     private var deletes = GrowingRanges()
@@ -141,7 +138,7 @@ private struct TouchedKeys {
             KeyRanges(
                 operations.compactMap { operation in
                     guard case .deleteRange(let request) = operation else { return nil }
-                    // etcd does not see a deletion up to "\0" as overlapping anything; clients may rely on it (T5).
+                    // etcd ignores deletions with range_end "\0" when checking overlaps; clients may rely on that (T5).
                     return request.bounds.end == .unbounded ? nil : request.bounds
                 }))
         for case .txn(let nested) in operations {
@@ -170,9 +167,9 @@ private struct TouchedKeys {
     }
 }
 
-/// A set of keys that grows by whole ranges, and is asked in between.
+/// A set of key ranges that supports interleaved insertions and lookups.
 private struct GrowingRanges {
-    // Each has at least twice as many ranges as the next: they are few, and no range is merged often.
+    // Each part has at least twice as many ranges as the next, so parts are few and each range is rarely merged.
     private var parts: [KeyRanges] = []
 
     package mutating func add(_ ranges: KeyRanges) {

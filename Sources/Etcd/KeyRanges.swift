@@ -1,25 +1,23 @@
 // KeyRanges.swift: a set of keys, as ranges that neither overlap nor touch.
-// Belongs here: merging and asking. Never here: whose keys they are (AuthState.swift), or what becomes of them
-// (KVValidation.swift).
-// Source: Rules.md A7: adjacent ranges count as one. Invariant: starts ascend, and each range ends before
-// the next begins; so a range of keys lies in the set if and only if it lies in one of them.
+// Belongs here: merging and lookups. Never here: permissions (AuthState.swift), validation (KVValidation.swift).
+// Source: Rules.md A7: adjacent ranges count as one. Invariant: ranges are sorted and separated by gaps, so the set
+// covers a range if and only if a single stored range does.
 
 /// A set of keys made of half-open ranges.
 package struct KeyRanges: Equatable {
     fileprivate struct Range: Equatable {
         package let start: Bytes
-        /// The first key behind it; nil: there is none.
+        /// The exclusive upper bound; nil if unbounded.
         package var end: Bytes?
     }
 
     private var ranges: [Range] = []
 
-    /// The union of ranges as permissions name them.
+    /// Creates the union of the permissions' key ranges.
     package init(_ permissions: [(key: [UInt8], rangeEnd: [UInt8])]) {
         self.init(permissions.map { KeyBounds(key: Bytes($0.key), rangeEnd: Bytes($0.rangeEnd)) })
     }
 
-    /// The union of ranges as requests name them.
     package init(_ bounds: [KeyBounds]) {
         merge(bounds.map(Range.init))
     }
@@ -28,9 +26,9 @@ package struct KeyRanges: Equatable {
         ranges = []
         ranges.reserveCapacity(all.count)
         for range in all.sorted(by: { $0.start < $1.start }) {
-            // Old releases of etcd granted such permissions; there they are permissions on nothing.
+            // Old etcd releases accepted permissions with an empty key; in etcd they grant nothing.
             guard !range.start.isEmpty else { continue }
-            // Nothing can lie in it, and it must not join its neighbours.
+            // Skip an empty or inverted range, which must not be merged with its neighbors.
             if let end = range.end, !(range.start < end) { continue }
             guard let last = ranges.last, last.reaches(range.start) else {
                 ranges.append(range)
@@ -45,14 +43,13 @@ package struct KeyRanges: Equatable {
     /// The number of ranges.
     package var count: Int { ranges.count }
 
-    /// Adds the keys of another set.
     package mutating func formUnion(_ other: KeyRanges) {
         merge(ranges + other.ranges)
     }
 
     /// Whether every key of a request's range is in the set.
     ///
-    /// A range that holds no key asks for its first one all the same: who may not see it learns nothing.
+    /// An empty range still requires its start key, so an unauthorized caller learns nothing from it.
     package func covers(_ bounds: KeyBounds) -> Bool {
         guard let range = last(notAfter: bounds.start), range.contains(bounds.start) else {
             return false
@@ -93,7 +90,7 @@ extension KeyRanges.Range {
         !(key < start) && end.map { key < $0 } ?? true
     }
 
-    /// Whether a range that begins at `start`, not before this one, leaves no gap behind this one.
+    /// Whether a range beginning at `start`, which is not before this range's start, overlaps or touches this range.
     fileprivate func reaches(_ start: Bytes) -> Bool {
         end.map { !($0 < start) } ?? true
     }

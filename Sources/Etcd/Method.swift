@@ -1,10 +1,10 @@
-// Method.swift: the methods this server answers, in the order of their numbers.
+// Method.swift: the RPC methods that this server implements.
 // Belongs here: names and kinds. Never here: handlers (RequestRouter.swift).
 // Source: the services in etcd's rpc.proto, v3lock.proto and v3election.proto, and gRPC's health.proto.
 
 package import Calls
 
-/// A method, by its place in the table that Transport routes by.
+/// An RPC method; the raw value is its index in Transport's routing table.
 package enum Method: Int, CaseIterable, Sendable {
     case range, put, deleteRange, txn, compact
     case watch
@@ -20,7 +20,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case campaign, proclaim, leader, observe, resign
     case query, format, report, changes, archive
 
-    /// The `:path` of its calls.
+    /// The HTTP/2 `:path` of the method.
     package var path: String {
         switch self {
         case .range: "/etcdserverpb.KV/Range"
@@ -75,7 +75,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .leader: "/v3electionpb.Election/Leader"
         case .observe: "/v3electionpb.Election/Observe"
         case .resign: "/v3electionpb.Election/Resign"
-        // Martlet's own.
+        // Martlet's extensions.
         case .query: "/martletpb.SQL/Query"
         case .format: "/martletpb.Storage/Format"
         case .report: "/martletpb.Status/Report"
@@ -84,7 +84,6 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
-    /// How many messages each side sends.
     package var kind: RPCKind {
         switch self {
         case .watch, .leaseKeepAlive: .bidi
@@ -93,7 +92,7 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
-    /// Whether a call lasts until its client ends it, or waits for what other clients do.
+    /// Whether a call stays open until its client closes it, or blocks on other clients.
     package var isLongLived: Bool {
         switch self {
         case .watch, .leaseKeepAlive, .healthWatch, .observe, .lock, .campaign: true
@@ -101,9 +100,9 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
-    /// The maximum size of a request that carries no keys, values or names of users; nil for the others.
+    /// The size limit for requests that carry no keys, values or user names; nil for all other methods.
     ///
-    /// Parsed, the URLs or the version in such a request can take forty times their size.
+    /// Once parsed, the URLs or version string in such a request can take 40 times their encoded size.
     package var requestBytesMax: Int? {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
@@ -114,10 +113,9 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
-    /// The methods by their path.
     package static let byPath = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
 
-    /// The table for Transport.
+    /// The routing table for Transport.
     package static var table: [RPCMethod] {
         allCases.map { RPCMethod(path: $0.path, kind: $0.kind, isLongLived: $0.isLongLived) }
     }

@@ -1,14 +1,13 @@
-// Product.swift: what this server says it is.
-// Belongs here: releases, its own and that of etcd whose behaviour clients find.
+// Product.swift: the versions that this server reports.
+// Belongs here: Martlet's version, and the etcd version that it emulates.
 
-/// Names and releases.
 package enum Product {
-    /// The release of Martlet; its second number is that of the newest protocol between members.
+    /// Martlet's version; the minor number equals the newest peer protocol version.
     package static let version = "0.9.1"
-    /// The release of etcd whose behaviour clients find: they decide by it what they may use.
+    /// The etcd version reported to clients, which use it for feature detection.
     package static let etcdVersion = "3.6.11"
-    /// The cluster version that goes with it.
+    /// The cluster version that corresponds to `etcdVersion`.
     package static let clusterVersion = "3.6.0"
-    /// The storage version that goes with it.
+    /// The storage version that corresponds to `etcdVersion`.
     package static let storageVersion = "3.6.0"
 }

@@ -1,10 +1,10 @@
 // SHA256.swift: the checksum at the end of a snapshot.
-// Belongs here: OpenSSL's digest behind a class. Never here: what is hashed.
+// Belongs here: a wrapper around OpenSSL's digest. Never here: the choice of data to hash.
 // Source: Rules.md M8; openssl.org, EVP_DigestInit(3).
 
 internal import COpenSSL
 
-/// A running SHA-256, by OpenSSL.
+/// An incremental SHA-256 hasher, backed by OpenSSL.
 package final class SHA256 {
     private let context = EVP_MD_CTX_new()
 
@@ -33,7 +33,7 @@ package final class SHA256 {
         return digest
     }
 
-    /// A digest in hexadecimal.
+    /// Formats a digest in hexadecimal.
     package static func text(_ digest: [UInt8]) -> String {
         digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }

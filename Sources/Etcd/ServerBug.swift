@@ -1,105 +1,104 @@
-// ServerBug.swift: mistakes in the replica and the services that the simulator plants, to see whether it finds them.
-// Belongs here: their names. Never here: what each does, which stands where it is planted.
-// Only simulation builds have any of it.
+// ServerBug.swift: planted bugs in the replica and the services, which test that the simulator detects them.
+// Belongs here: the bugs' names. Never here: their implementations, which are at the sites that check `isPlanted`.
+// Only simulation builds contain this code.
 
 #if SIMULATION
-    /// A mistake in the replica and the services.
     package enum ServerBug: String, CaseIterable, Sendable {
-        /// A member forgets at a restart whom it voted for.
+        /// A member forgets its vote when it restarts.
         case voteForgotten
-        /// Answers leave before their entry is committed.
+        /// Responses are sent before their entry is committed.
         case answeredBeforeCommit
-        /// A batch is answered together with the one before it.
+        /// A batch's responses are sent when the previous batch commits.
         case answeredWithFormer
-        /// What was forwarded on a connection that broke is forwarded again.
+        /// Requests forwarded on a connection that broke are forwarded again.
         case forwardedTwice
         /// A read does not wait until the member has applied its read index.
         case readBeforeApplied
-        /// A watch on the past is taken for one on the present.
+        /// A watch with a past start revision starts at the current revision.
         case watchStartsLive
-        /// A watch loses a revision when it has caught up.
+        /// A watch skips a revision when it switches from the history to live events.
         case watchLosesSwitch
-        /// A live watch gets events from before its first revision.
+        /// A live watch gets events from before its start revision.
         case watchIgnoresStart
         /// A watch that is resumed gets its last revision again.
         case watchBeginsEarly
-        /// Events of the past come without what was there before.
+        /// Events read from the history lack the previous key-value pair.
         case watchPreviousLost
-        /// Progress is told for the revision after the newest.
+        /// Progress notifications report one revision beyond the newest.
         case progressTooEarly
-        /// Each operation of a transaction makes a revision of its own.
+        /// Each operation of a transaction creates its own revision.
         case txnInTwoRevisions
-        /// A lease runs out after half its time.
+        /// A lease expires after half its TTL.
         case leaseHalved
-        /// A renewal is answered and forgotten.
+        /// A lease renewal is acknowledged but not applied.
         case leaseRenewalIgnored
-        /// A renewal counts from when its request came, however late the answer leaves.
+        /// A renewal's TTL counts from the request's arrival, however late the response is sent.
         case leaseAnsweredLate
-        /// A lease is granted for the shortest time there is.
+        /// A lease is granted with the minimum TTL instead of the requested one.
         case leaseCutShort
-        /// All of its time is left of a lease, whenever it is asked for.
+        /// A lease always reports its full TTL as remaining.
         case leaseTimeStands
-        /// A lease ends in two revisions.
+        /// A lease's keys are deleted across two revisions.
         case leaseEndsTorn
-        /// A lease ends and its keys stay.
+        /// A lease is removed but its keys remain.
         case leaseKeysForgotten
-        /// What lies below the compacted revision is read as if it were whole.
+        /// Reads below the compacted revision are served from the incomplete history.
         case compactedServed
-        /// A compaction forgets one revision too many.
+        /// A compaction removes one revision too many.
         case compactsOneMore
-        /// A batch of a lost leadership is answered though another took its place.
+        /// A deposed leader's batch is acknowledged although a different entry was committed at its index.
         case orphanAnswered
-        /// A linearizable read asks nobody.
+        /// A linearizable read is served locally, without a read index.
         case localRead
-        /// "Greater" lets equal pass.
+        /// The GREATER comparison also succeeds on equality.
         case compareOff
         /// A checkpoint that a crash interrupted is not redone.
         case recoveryWithoutIntent
-        /// A new leader lets every lease run out at once.
+        /// A new leader expires every lease immediately.
         case leaseEndsWithLeader
-        /// A lease lives on for a minute when its time is over.
+        /// A lease expires a minute late.
         case leaseOverstays
-        /// A follower hands on the events of the newest revision alone.
+        /// A follower delivers only the events of the newest revision.
         case followerSkipsEvents
-        /// An event loop with too many events waiting is not told which ones it has to read from the history.
+        /// An event loop whose event queue overflowed is not notified of the revisions to read from the history.
         case skipUntold
-        /// A watch whose client takes its events too slowly ends.
+        /// A watch is canceled when its client reads too slowly.
         case congestedWatchEnds
-        /// Watches stay open whose clients need a leader, though there is none.
+        /// Watches that require a leader stay open without one.
         case leaderlessWatchStays
-        /// No watch is told from time to time how far it has seen everything.
+        /// Periodic progress notifications are never sent.
         case progressNeverTold
-        /// A watch gets the kinds of changes that it did not want.
+        /// A watch's event filters are ignored.
         case watchFilterIgnored
         /// Access is decided by the permissions from before the batch.
         case permissionOfOldRevision
-        /// A range that begins within a permission may end anywhere.
+        /// Authorization checks only the start of a range, not its end.
         case rangeEndIgnored
-        /// A member loses every 50th answer to what it passed on to the leader.
+        /// A member drops every 50th response to the requests that it forwarded to the leader.
         case answerDropped
-        /// What a nested transaction does is not held against permissions.
+        /// Operations of a nested transaction are not checked against permissions.
         case nestedTxnUnchecked
-        /// A deposed leader ends leases that would run out during the election.
+        /// A deposed leader revokes leases that would expire during the election.
         case deposedEndsLeases
-        /// What was there before an event is taken for compacted if it is older than the compacted revision.
+        /// An event's previous key-value pair is treated as compacted if it is older than the compacted revision.
         case compactionEatsPrevious
-        /// A transaction that puts two keys is refused as if it put one twice.
+        /// A transaction that puts two different keys is refused as having a duplicate key.
         case twoPutsRefused
-        /// Deletions are refused where space is short, though they make some.
+        /// Deletions are refused when space is short, although they free space.
         case deletionNeedsSpace
-        /// A new data directory is not synced with its parent.
+        /// The parent of a new data directory is not synced.
         case parentNotSynced
         /// A new leader does not know that the quota raised the alarm, and never clears it.
         case quotaCauseForgotten
-        /// A list that comes in parts lacks a row behind each.
+        /// A list sent in parts loses one row after each part.
         case partLosesRow
-        /// Any password is the right one.
+        /// Any password is accepted.
         case anyPassword
-        /// A new leader ends all logins.
+        /// A new leader invalidates all logins.
         case loginsEndWithLeader
-        /// Users may watch nothing, whatever they may read.
+        /// Users' watches are refused regardless of their read permissions.
         case watchOfUsersRefused
-        /// A member stops with an error now and then, without any.
+        /// A member occasionally exits with a spurious error.
         case stopsForNothing
         /// The format is raised although a member runs an older release.
         case formatIgnoresOldMember
@@ -109,65 +108,66 @@
         case partPublished
         /// The committed parts of a batch that its leader did not finish are applied.
         case abandonedPartsApplied
-        /// HashKV counts what a compaction removes.
+        /// HashKV includes versions that compaction removes.
         case hashCountsReplaced
-        /// A member that leads again goes on with the connection, and the cache of pages, of its leadership before.
+        /// A reelected leader reuses the SQLite connection and page cache of its previous term.
         case staleCache
-        /// A checkpoint writes pages before the log has saved what it is about to do.
+        /// A checkpoint writes pages before its intent record is durable in the log.
         case pagesBeforeIntent
-        /// The log is given back when a checkpoint begins to write, not when it is complete.
+        /// The log is truncated when a checkpoint starts writing, instead of when it completes.
         case logReleasedAtIntent
-        /// A start counts as applied one entry that the database file lacks (etcd-io/etcd#13766, #14685).
+        /// Startup treats an entry as applied although the database file lacks it (etcd-io/etcd#13766, #14685).
         case redoSkipsEntry
-        /// Progress is told to a client whose watches have yet to catch up (etcd-io/etcd#15220).
+        /// Progress is reported to a client whose watches have not caught up (etcd-io/etcd#15220).
         case progressOvertakes
-        /// A watch on the future gets what comes before it, where events were skipped (etcd-io/etcd#15271).
+        /// A watch on a future revision gets earlier events when it falls back to the history (etcd-io/etcd#15271).
         case futureWatchRewound
         /// Watches that read the history together get their last event again (etcd-io/etcd#17247).
         case sharedReadRepeats
-        /// A watch goes on behind the events for which its stream had no room (etcd-io/etcd#17529).
+        /// A watch skips the events that did not fit in its congested stream (etcd-io/etcd#17529).
         case congestedWatchSkips
         /// A transaction reads revisions that are compacted (etcd-io/etcd#18667).
         case txnReadsCompacted
-        /// A watch on the future is told of progress before it begins (etcd-io/etcd#20221).
+        /// A watch on a future revision gets a progress notification before that revision (etcd-io/etcd#20221).
         case futureWatchTold
-        /// A founder without data takes part before the others have said that it may.
+        /// An initial member without data takes part in Raft before its peers have confirmed that it may.
         case foundsUnasked
-        /// A member without data that sees nobody founds a cluster by itself.
+        /// A member without data that reaches no peer bootstraps a cluster on its own.
         case foundsAlone
-        /// A member that lost its disk goes on under the id that it had.
+        /// A member that lost its disk keeps its old ID.
         case lostIDKept
-        /// The leader removes members that it does not hear, whatever number was declared.
+        /// The leader removes unresponsive members regardless of the desired cluster size.
         case silentRemoved
-        /// A member that stops ends its log before its last checkpoint.
+        /// During shutdown, a member seals its log before its final checkpoint.
         case logSealedFirst
-        /// A member that comes from etcd votes for one whose log ends before its own.
+        /// During migration from etcd, a member votes for a candidate whose log is behind its own.
         case takeoverIgnoresLog
-        /// A member that is elected makes new pages, though it holds some that a majority may hold too.
+        /// During migration, the elected member builds new pages although it holds pages that a majority may have
+        /// accepted.
         case takeoverMakesAnew
-        /// A member that comes from etcd takes any other one's data for its own cluster's.
+        /// During migration, a member assumes that any peer's etcd data belongs to its own cluster.
         case takeoverIgnoresPast
-        /// One that campaigns counts whoever answers, learners too.
+        /// During migration, a candidate also counts the votes of learners.
         case takeoverCountsLearners
-        /// A key of API v2 ends after half of its time.
+        /// An API v2 key expires after half its TTL.
         case treeKeyHalved
-        /// A wait over API v2 that begins in the past hears of what comes alone.
+        /// An API v2 wait with a past index sees only future events.
         case treeWaitForgetsPast
         /// A leader executes a request that was forwarded to it in another term.
         case otherTermExecuted
-        /// A follower resends its requests when it learns of a new leader, before the log has decided them.
+        /// A follower resends its requests when it learns of a new leader, before the log shows their outcome.
         case resentAtElection
         /// A follower resends a request although a committed entry has its receipt.
         case receiptsIgnored
-        /// A follower takes an entry whose receipts it lacks for one without forwarded requests.
+        /// A follower treats an entry whose receipts it lacks as containing no forwarded requests.
         case missingReceiptsIgnored
-        /// A follower answers a request with the response to another one.
+        /// A follower completes a request with another request's response.
         case receiptsMixedUp
         /// A follower fails the requests that the log shows to have had no effect.
         case forwardedNeverResent
         /// A deposed leader retries requests whose entry was committed.
         case committedOrphanRetried
-        /// The archive takes entries that are in the leader's log, and not yet committed.
+        /// The archive includes entries of the leader's log that are not yet committed.
         case archivesUncommitted
         /// A new leader continues the archive at its own position, without the entries in between.
         case archiveResumeSkips
@@ -179,18 +179,18 @@
         case replayKeepsAbandonedParts
         /// Watches are sent their events whether or not there is memory for them.
         case eventsNotAdmitted
-        /// Writes go on however much memory page versions take.
+        /// Writes continue regardless of the memory used by page versions.
         case versionsUnbounded
-        /// A response without events is sent in the middle of a revision that is streamed.
+        /// A response without events is sent between the fragments of a streamed revision.
         case transferInterleaves
         /// A revision that is streamed loses its second event.
         case transferLosesEvent
-        /// The small requests of a burst are queued twice when they pass its large ones.
+        /// The small requests of a burst are queued twice when they overtake its large requests.
         case promotedRequestRepeated
-        /// A request that passes the forwarding window also keeps its place in the queue.
+        /// A request that bypasses the forwarding window also stays in the queue.
         case passingRequestRepeated
 
-        // Set before a world begins, and read by its one thread.
+        // Set before a world starts, and read only by the world's single thread.
         package nonisolated(unsafe) static var planted: ServerBug?
 
         package var isPlanted: Bool { Self.planted == self }

@@ -1,9 +1,8 @@
 // Clocks.swift: the system's clocks.
-// Belongs here: reading them. Never here: what hangs on the time; what decides is told it.
+// Belongs here: reading them. Never here: logic that depends on time, which takes the time as a parameter.
 
 internal import Glibc
 
-/// A clock that never goes back.
 package enum MonotonicClock {
     package static var nanoseconds: UInt64 {
         var time = timespec()
@@ -12,7 +11,7 @@ package enum MonotonicClock {
     }
 }
 
-/// A clock that never goes back, and also runs while the machine is suspended.
+/// A monotonic clock that keeps running while the host is suspended.
 package enum BootClock {
     package static var milliseconds: Int64 {
         var time = timespec()
@@ -21,9 +20,8 @@ package enum BootClock {
     }
 }
 
-/// The processor time that was used.
+/// CPU time consumed.
 package enum CPUClock {
-    /// That of the calling thread.
     package static var threadMilliseconds: UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
@@ -31,7 +29,6 @@ package enum CPUClock {
     }
 }
 
-/// The time of day.
 package enum WallClock {
     package static var secondsSince1970: Int64 { nanosecondsSince1970 / 1_000_000_000 }
 

@@ -1,20 +1,17 @@
-// LogWriter.swift: the two threads of a log: one saves what is queued, one prepares segments.
+// LogWriter.swift: the log's two threads: one persists queued writes, the other prepares segments.
 // Belongs here: threads, waiting, reporting. Never here: the work itself (LogStore).
-// The writer sleeps on a condition; while a sync runs, new work gathers and is the next group.
+// The writer waits on a condition variable. Writes that arrive during an fsync form the next group commit.
 
 package import Storage
 
-/// Runs `flush` and `housekeep` of a log on threads of its own until stopped.
-///
-/// Owned by whoever started it, who calls `stop` before letting it go.
+/// Runs a log's `flush` and `housekeep` on dedicated threads; the owner must call `stop` before releasing it.
 package final class LogWriter: Sendable {
     private let store: LogStore
     private let threads: [SystemThread]
 
     /// Starts the threads.
     ///
-    /// - Parameter report: called on the log's threads, in order for the saves; it must not wait
-    ///   for long.
+    /// - Parameter report: called on the log's threads, with saves reported in order; it must not block for long.
     package init(store: LogStore, report: @escaping @Sendable (LogReport) -> Void) {
         self.store = store
         threads = [
@@ -23,7 +20,7 @@ package final class LogWriter: Sendable {
         ]
     }
 
-    /// Saves what is queued, seals the log, ends the threads and waits for them.
+    /// Persists the queued writes, seals the log, and stops and joins the threads.
     package func stop() {
         store.stopThreads()
         for thread in threads { thread.join() }
@@ -54,7 +51,7 @@ package final class LogWriter: Sendable {
             } catch .disk(let error) where error.isTransient {
                 report(.full(error))
             } catch {
-                // The log is shut now, and the writer, which that woke, reports it.
+                // The failure has closed the log and woken the writer thread, which reports the error.
                 return
             }
         }

@@ -1,7 +1,7 @@
 // ProcessArguments.swift: the command line of this process.
 // Belongs here: getting it from the C library. Never here: what it means (Settings).
-// Swift's own list of arguments needs /proc, and is silently empty without it. glibc passes argc, argv and envp to
-// every function in the section .init_array before `main` runs, whatever is mounted.
+// Swift's `CommandLine.arguments` needs /proc, and is empty without it. glibc passes argc, argv and envp to every
+// function in the section .init_array before `main` runs, whether or not /proc is mounted.
 
 internal import Glibc
 internal import Synchronization
@@ -14,12 +14,11 @@ private let captureArguments: @convention(c) (Int32, UnsafeRawPointer?) -> Void 
     argvAddress.store(UInt(bitPattern: argv), ordering: .relaxed)
 }
 
-/// The command line.
 package enum ProcessArguments {
-    /// The name that the program was called by, then its arguments.
+    /// The program name, followed by the arguments.
     package static let all: [String] = {
         let address = argvAddress.load(ordering: .relaxed)
-        // Going on without the flags would serve another directory, without TLS.
+        // Continuing without the flags would serve the wrong data directory, without TLS.
         guard var next = UnsafePointer<UnsafePointer<CChar>?>(bitPattern: address) else {
             preconditionFailure("the C library did not pass the command line")
         }
@@ -31,10 +30,9 @@ package enum ProcessArguments {
         return arguments
     }()
 
-    /// The name that the program was called by; empty if its parent gave none.
+    /// `argv[0]`; empty if the parent process passed none.
     package static var program: String { all.first ?? "" }
 
-    /// The variables of this process.
     package static var environment: [String: String] {
         var result: [String: String] = [:]
         var next = environ

@@ -1,10 +1,9 @@
-// StopSignal.swift: tells a thread that pauses now and then to end.
-// Belongs here: pausing until a moment or the signal, ending work that can't look. Never here: the thread
-// (SystemThread.swift).
+// StopSignal.swift: a cancellation signal for a thread that sleeps or blocks.
+// Belongs here: cancelable sleep, interrupting blocking work. Never here: the thread (SystemThread.swift).
 
 internal import Storage
 
-/// Given once, by any thread.
+/// A one-shot signal that any thread may trigger.
 package final class StopSignal: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
     private let monitor = Monitor()
@@ -14,7 +13,7 @@ package final class StopSignal: @unchecked Sendable {
 
     package init() {}
 
-    /// Ends the pause or the work that is under way, and all to come.
+    /// Interrupts the current and all future calls of `pause` and `interruptible`.
     package func trigger() {
         monitor.lock()
         triggered = true
@@ -23,17 +22,15 @@ package final class StopSignal: @unchecked Sendable {
         monitor.unlock()
     }
 
-    /// Whether it was given; any thread.
     package var isTriggered: Bool {
         monitor.lock()
         defer { monitor.unlock() }
         return triggered
     }
 
-    /// Does work that can't look at the signal; one piece at a time.
+    /// Runs blocking work that cannot poll the signal; only one call may be active at a time.
     ///
-    /// - Parameter interrupt: called once if the signal was given already or comes before the work's end, on
-    ///   the thread that gives it.
+    /// - Parameter interrupt: called at once if the signal is already triggered, or else by `trigger` during `work`.
     package func interruptible<Result, Failure: Error>(
         by interrupt: @escaping @Sendable () -> Void, _ work: () throws(Failure) -> Result
     ) throws(Failure) -> Result {
@@ -49,7 +46,7 @@ package final class StopSignal: @unchecked Sendable {
         if triggered { interrupt?() }
     }
 
-    /// Pauses the thread until a moment of the monotonic clock, in nanoseconds; false once the signal was given.
+    /// Sleeps until `deadline`, in nanoseconds of the monotonic clock; returns false if the signal is triggered.
     package func pause(until deadline: UInt64) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

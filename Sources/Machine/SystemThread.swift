@@ -1,14 +1,12 @@
-// SystemThread.swift: a thread of the system.
-// Belongs here: starting one, waiting for its end, how the system schedules it. Never here: what runs on it.
+// SystemThread.swift: an operating system thread.
+// Belongs here: starting, joining and scheduling a thread. Never here: the code that runs on it.
 
 internal import Glibc
 internal import Synchronization
 
-/// A thread that runs one piece of code.
-///
-/// Its memory is given back when it was waited for, or when nobody can wait for it any more.
+/// A thread that runs one closure; it is detached if this object is released without `join`.
 package final class SystemThread: @unchecked Sendable {
-    // @unchecked Sendable: `handle` is written once in the initialiser.
+    // @unchecked Sendable: `handle` is written once in the initializer.
     private let handle: pthread_t
     private let isJoined = Atomic<Bool>(false)
 
@@ -34,7 +32,7 @@ package final class SystemThread: @unchecked Sendable {
         self.handle = handle
     }
 
-    /// Waits until it has ended; only the first to ask does.
+    /// Waits for the thread to exit; only the first call waits.
     package func join() {
         guard !isJoined.exchange(true, ordering: .relaxed) else { return }
         pthread_join(handle, nil)
@@ -44,26 +42,25 @@ package final class SystemThread: @unchecked Sendable {
         if !isJoined.load(ordering: .relaxed) { pthread_detach(handle) }
     }
 
-    // SCHED_BATCH of sched(7), which the C library's header keeps from Swift.
+    // SCHED_BATCH of sched(7), which the C library's header does not expose to Swift.
     private static let batchPolicy: Int32 = 3
 
-    /// From now on the calling thread interrupts no other one when there is work for it: it waits for a free processor
-    /// or for the end of a time slice.
+    /// Stops the calling thread from preempting others on wakeup: it waits for an idle CPU or the end of a time slice.
     ///
-    /// More work is there by then, also for clients on the same machine, and all of it needs fewer changes of threads.
-    /// Whoever runs Martlet may have chosen another policy: it stays.
+    /// Work then accumulates in larger batches, also for clients on the same host, and needs fewer context switches. A
+    /// non-default policy that the operator has chosen is left unchanged.
     package static func useBatchScheduling() {
         guard sched_getscheduler(0) == SCHED_OTHER else { return }
         var parameter = sched_param()
-        // Where a sandbox forbids it nothing is lost.
+        // This is only an optimization, so ignore the error if a sandbox forbids it.
         _ = sched_setscheduler(0, batchPolicy, &parameter)
     }
 
-    /// From now on the calling thread gets a tenth of what others get of a processor that they want as well.
+    /// Gives the calling thread about a tenth of the CPU share of a competing thread.
     ///
-    /// No less: while it holds a lock, others wait for it.
+    /// The priority is no lower than that because other threads may wait for a lock that this thread holds.
     package static func lowerPriority() {
-        // Linux takes 0 for the calling thread.
+        // On Linux, 0 means the calling thread.
         _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
     }
 }

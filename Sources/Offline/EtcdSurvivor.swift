@@ -1,20 +1,20 @@
-// EtcdSurvivor.swift: what is left of an etcd cluster that has lost a majority: one member's directory.
-// Belongs here: taking it over without asking anybody. Never here: what becomes of the cluster (Recovery.swift), how
-// several members agree (MigrationVote.swift).
+// EtcdSurvivor.swift: the data directory of a surviving member of an etcd cluster that has lost its quorum.
+// Belongs here: migrating it without contacting peers. Never here: forming the new cluster (Recovery.swift), agreement
+// among several members (MigrationVote.swift).
 
 internal import Etcd
 internal import Member
 package import Settings
 internal import Storage
 
-/// An etcd member whose data is to be taken over alone.
+/// An etcd member whose data is migrated without its peers.
 package struct EtcdSurvivor {
     private let layout: DataLayout
     private let etcd: EtcdFiles
     private let member: EtcdMember
     private var path: String { layout.root }
 
-    /// Opens the directory, and changes nothing; nil unless a start would migrate etcd's data in it.
+    /// Opens the directory without changing it; nil unless a server start would migrate etcd's data in it.
     ///
     /// - Throws: `refused` if a start would refuse etcd's files.
     package init?(_ path: String, _ configuration: Configuration) throws(CommandError) {
@@ -31,8 +31,7 @@ package struct EtcdSurvivor {
         }
     }
 
-    /// What the directory holds: of several the one with the highest term has most, and of equal terms that with the
-    /// highest index.
+    /// Describes the member and its last entry; the most up-to-date survivor has the highest term, then index.
     package var report: String {
         let members = member.members.rows.map { $0.name.isEmpty ? $0.id.idText : $0.name }
         return """
@@ -42,16 +41,16 @@ package struct EtcdSurvivor {
             """
     }
 
-    /// Makes the directory a member's of Martlet, with all that etcd had written down here.
+    /// Converts the directory to a Martlet member with all the data that etcd persisted here.
     ///
-    /// - Returns: what is worth a word.
+    /// - Returns: notes for the operator.
     package func migrate() throws(CommandError) -> [String] {
         let directory = try layout.open(logFolder: nil, on: layout.disk())
         let files = MigrationFiles(directory)
         var state =
             try withStorageErrors(in: path) { () throws(StorageError) in try files.state() }
             ?? MigrationState(member.outline)
-        // Pages of another member have more than this one's log, and a cluster may have begun with them.
+        // Prefer an existing image: one fetched from a peer is ahead of this log, and a cluster may already use it.
         let image = if let held = state.image { held } else { try files.makeImage(of: member) }
         (state.image, state.finalDigest) = (image, image.digest)
         try withStorageErrors(in: path) { () throws(StorageError) in try files.save(state) }

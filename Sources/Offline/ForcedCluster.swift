@@ -1,13 +1,12 @@
-// ForcedCluster.swift: `--force-new-cluster`: a member becomes the only one of a new cluster, without a question.
-// Belongs here: the steps, and that they are taken once. Never here: when (Server/Start/ForcedStart.swift), how
-// members are dropped (Recovery.swift).
+// ForcedCluster.swift: `--force-new-cluster`: makes a member the sole member of a new cluster, without confirmation.
+// Belongs here: the steps, and running them only once. Never here: when (Server/Start/ForcedStart.swift), how members
+// are dropped (Recovery.swift).
 
 package import Member
 internal import Storage
 
-/// Carries the flag out.
 package enum ForcedCluster {
-    /// Ends what a crash has interrupted: then the database is the new cluster's, and the directory is not.
+    /// Completes a run that crashed after the database got the new cluster ID but before the identity file did.
     ///
     /// - Returns: the new cluster's id; nil if nothing was interrupted.
     package static func finishInterrupted(
@@ -22,7 +21,7 @@ package enum ForcedCluster {
             }
             cluster = UInt64(bitPattern: number)
         } catch {
-            // There is nothing yet, or it is damaged: that is for the node to judge, which others may mend.
+            // The store is empty or corrupt; leave that to the node's startup, where peers may repair it.
             return nil
         }
         guard cluster != 0, cluster != store.identity.identity.clusterID else { return nil }
@@ -34,7 +33,7 @@ package enum ForcedCluster {
 
     /// Drops all other members from a directory that this process has locked.
     ///
-    /// Pages are not compared with their checksums before, which can take minutes: whoever needs this has no copy.
+    /// Skips page checksum verification, which can take minutes; there is no other copy to fall back on anyway.
     package static func dropOtherMembers(
         in directory: DataDirectory
     ) throws(CommandError) -> (dropped: [String], cluster: UInt64) {
@@ -43,28 +42,28 @@ package enum ForcedCluster {
         try recovery.applyUncommitted()
         try recovery.run(.advised)
         let stored = try recovery.finish()
-        // Last: until then a crash leaves what the next start does again.
+        // Mark last, so that the next start repeats the operation after a crash.
         try markApplied(in: directory)
         return (dropped, stored.identity.clusterID)
     }
 
-    // MARK: once
+    // MARK: applying the flag only once
 
-    /// Whether the flag was heeded, and given at each start since.
+    /// Whether the flag was already applied and has been passed at every start since.
     package static func isApplied(in directory: DataDirectory) throws(CommandError) -> Bool {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.exists(directory.forcedMark)
         }
     }
 
-    /// Notes that the flag was heeded: members that are there from now on stay.
+    /// Records that the flag was applied, so that later starts keep the members added since.
     package static func markApplied(in directory: DataDirectory) throws(CommandError) {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.replace(directory.forcedMark, with: markText)
         }
     }
 
-    /// A start without the flag: the next one with it is meant anew.
+    /// Called on a start without the flag, so that the flag takes effect again the next time it is passed.
     package static func clearMark(in directory: DataDirectory) throws(CommandError) {
         guard try isApplied(in: directory) else { return }
         try onDisk(of: directory) { (disk) throws(DiskError) in

@@ -1,5 +1,5 @@
-// HistoryBatches.swift: a long history written in transactions of bearable size.
-// Belongs here: the pace. Never here: reading changes (…Importer.swift), where they go (TableTarget.swift).
+// HistoryBatches.swift: writes a long key history in transactions of bounded size.
+// Belongs here: batching. Never here: reading changes (…Importer.swift), the destination (TableTarget.swift).
 
 internal import Storage
 
@@ -7,10 +7,10 @@ internal import Storage
 final class HistoryBatches {
     private let tables: any TableTarget
     private let writer: HistoryWriter
-    /// Of the present transaction.
+    /// The number of changes and value bytes in the current transaction.
     private var changes = 0
     private var bytes = 0
-    /// Of all.
+    /// The total number of changes written.
     private(set) var count = 0
 
     private static let changesMax = 4000
@@ -24,9 +24,7 @@ final class HistoryBatches {
         try tables.begin()
     }
 
-    /// Writes a change.
-    ///
-    /// - Parameter byteCount: the size of its value.
+    /// Writes one change, whose value has `byteCount` bytes.
     func write(
         _ byteCount: Int, _ change: (HistoryWriter) throws(StorageError) -> Void
     ) throws(CommandError) {

@@ -1,7 +1,7 @@
-// InputFile+Gzip.swift: a file that gzip packed, as the file that was packed.
-// Belongs here: telling one, unpacking. Never here: what is in it.
-// Source: RFC 1952 (the first two bytes); zlib's manual, gzread. Databases are read here and there, which a packed file
-// does not allow: what is unpacked lies in a file of its own, which loses its name once SQLite has opened it.
+// InputFile+Gzip.swift: transparently decompresses gzip input.
+// Belongs here: detecting and decompressing gzip. Never here: the content's format.
+// Source: RFC 1952 (the first two bytes); zlib's manual, gzread. Databases need random access, so the content is
+// decompressed into a scratch file, which is unlinked once SQLite has opened it.
 
 internal import Bolt
 internal import CZlib
@@ -11,7 +11,7 @@ extension InputFile {
     private static let gzipMagic: [UInt8] = [0x1f, 0x8b]
     private static let chunkBytes = 1 << 20
 
-    /// Opens a file, and unpacks it if gzip packed it.
+    /// Opens a file, decompressing it first if it is gzipped.
     static func decompressed(_ path: String) throws(CommandError) -> InputFile {
         let file = try InputFile(path)
         guard file.byteCount > 18, try file.bytes(at: 0, 2) == gzipMagic else { return file }
@@ -36,7 +36,7 @@ extension InputFile {
             let count = gzread(source, buffer.bytes.baseAddress, UInt32(chunkBytes))
             guard count >= 0 else {
                 var code: Int32 = 0
-                // The library names the file itself.
+                // zlib prefixes its message with the path, which the error already has.
                 let text = String(cString: gzerror(source, &code))
                 throw .corrupt(
                     file: path,
@@ -49,7 +49,7 @@ extension InputFile {
             progress.update(UInt64(max(0, gzoffset(source))))
         }
         isOpen = false
-        // Only now it tells of a file that is cut.
+        // zlib reports a truncated file only on close.
         guard gzclose_r(source) == Z_OK else {
             throw .corrupt(file: path, reason: "the compressed data is truncated")
         }

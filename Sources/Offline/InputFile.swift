@@ -1,20 +1,20 @@
-// InputFile.swift: a file that is read and never written.
-// Belongs here: open(2), pread(2). Never here: formats. The disk of Storage opens for writing, which a
-// backup on a read-only medium does not allow.
+// InputFile.swift: a file opened read-only.
+// Belongs here: open(2), pread(2). Never here: formats. Storage's `Disk` opens for writing, so fails on read-only
+// media.
 
 package import Bolt
 internal import Glibc
 internal import Storage
 
-/// An open file; closed when the last reference goes.
+/// An open file; closed on deinit.
 package final class InputFile: BoltSource {
     let path: String
-    /// Under which the same bytes can be opened once more.
+    /// The path under which the same content can be opened again.
     let reopeningPath: String
-    /// Whether that name is for this alone, and goes with it.
+    /// Whether `reopeningPath` is a temporary name that this object must unlink.
     private var ownsName: Bool
     private let descriptor: Int32
-    /// The length in bytes, or where the part that counts ends.
+    /// The file's length, or the shorter length set by `truncateView`.
     package private(set) var byteCount: UInt64
 
     package convenience init(_ path: String) throws(CommandError) {
@@ -26,9 +26,9 @@ package final class InputFile: BoltSource {
     }
 
     /// - Parameters:
-    ///   - descriptor: is closed with this.
-    ///   - path: what people call the file.
-    ///   - reopeningPath: where it lies; if it is another name, that is removed.
+    ///   - descriptor: owned and closed by this object.
+    ///   - path: the name used in messages.
+    ///   - reopeningPath: the file's actual path; if it differs from `path`, it is temporary and is unlinked on deinit.
     init(_ descriptor: Int32, of path: String, reopeningPath: String) throws(CommandError) {
         self.path = path
         self.reopeningPath = reopeningPath
@@ -50,40 +50,38 @@ package final class InputFile: BoltSource {
         close(descriptor)
     }
 
-    /// Removes the name that is for this alone: nobody has to open the file once more.
+    /// Unlinks the temporary name; call it once the file no longer has to be reopened.
     func unlinkTemporaryName() {
         guard ownsName else { return }
         ownsName = false
-        // Nobody is told: it is a copy.
+        // Errors are ignored, because the file is only a scratch copy.
         _ = unlink(reopeningPath)
     }
 
-    /// The start of a file, or all of it.
+    /// Returns up to `bytesMax` bytes from the start of a file.
     package static func contents(of path: String, bytesMax: Int) throws(CommandError) -> [UInt8] {
         let file = try InputFile(path)
         return try file.bytes(at: 0, Int(min(file.byteCount, UInt64(bytesMax))))
     }
 
-    /// A path that another process can use too.
+    /// Makes a path absolute, so that it is valid in another process.
     package static func absolute(_ path: String) -> String {
         guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
         defer { free(directory) }
         return "\(String(cString: directory))/\(path)"
     }
 
-    /// Whether a path names a directory.
     package static func isDirectory(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
-    /// Whether a path names a file.
+    /// Whether a path names a regular file.
     package static func isFile(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
-    /// Whether something of that name exists.
     static func exists(_ path: String, _ disk: any Disk) throws(CommandError) -> Bool {
         do throws(DiskError) {
             return try disk.exists(path)
@@ -92,20 +90,20 @@ package final class InputFile: BoltSource {
         }
     }
 
-    /// Keeps others from locking the file for themselves, as etcd does with its database, as long as it is open.
+    /// Takes a shared lock until the file is closed, which blocks exclusive locks such as etcd's on its database.
     ///
-    /// - Returns: false if somebody has locked it so already.
+    /// - Returns: false if another process holds an exclusive lock.
     func lockShared() -> Bool {
-        // On a file system without locks there is nobody to keep out, either.
+        // Other errors count as success: on a file system without locks, no process can hold one.
         flock(descriptor, LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK
     }
 
-    /// F_SETLEASE, which the importer can't see.
+    /// F_SETLEASE, which Swift's Glibc module does not expose.
     private static let setLease: Int32 = 1024
 
-    /// Whether some process has the file open for writing, as far as the system says so.
+    /// Whether any process has the file open for writing; false if the system cannot determine that.
     ///
-    /// A read lease is refused then (fcntl(2)). It is given back at once, so that nobody ever waits for it.
+    /// The kernel refuses a read lease in that case (fcntl(2)). A granted lease is released at once to block no writer.
     var isOpenForWriting: Bool {
         guard fcntl(descriptor, Self.setLease, Int32(F_RDLCK)) != 0 else {
             _ = fcntl(descriptor, Self.setLease, Int32(F_UNLCK))
@@ -114,20 +112,20 @@ package final class InputFile: BoltSource {
         return errno == EAGAIN
     }
 
-    /// Numbers of which one is another once the file was written: its present length, and when that was.
+    /// The file's size and modification time, for detecting concurrent writes.
     var changeStamp: [Int] {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { return [] }
         return [Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
     }
 
-    /// Leaves out what lies behind `end`.
+    /// Limits `byteCount` to `end` without changing the file.
     func truncateView(at end: UInt64) {
         precondition(end <= byteCount, "\(end) is past \(byteCount)")
         byteCount = end
     }
 
-    /// Fills `buffer`; whether all of it lies within the file is checked here too.
+    /// Fills `buffer`; throws if the file ends first.
     package func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(BoltError) {
@@ -145,7 +143,7 @@ package final class InputFile: BoltSource {
         }
     }
 
-    /// The bytes at an offset, in `buffer` until that is used again.
+    /// Reads `count` bytes into `buffer`; the result is valid until the buffer is reused.
     func chunk(
         at offset: UInt64, _ count: Int, in buffer: BoltBuffer
     ) throws(CommandError) -> UnsafeRawBufferPointer {
@@ -155,7 +153,6 @@ package final class InputFile: BoltSource {
         return UnsafeRawBufferPointer(chunk)
     }
 
-    /// A copy of the bytes at an offset.
     func bytes(at offset: UInt64, _ count: Int) throws(CommandError) -> [UInt8] {
         let buffer = BoltBuffer(byteCount: count)
         defer { withExtendedLifetime(buffer) {} }

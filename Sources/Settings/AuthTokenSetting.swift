@@ -1,24 +1,23 @@
 // AuthTokenSetting.swift: --auth-token: "simple", "", or "jwt" with its options.
-// Belongs here: the text of the flag. Never here: key files (AuthSettings+Loaded.swift), tokens (Member/Auth).
+// Belongs here: parsing the flag. Never here: key files (AuthSettings+Loaded.swift), tokens (Member/Auth).
 // Source: etcd's documentation of the flag, "jwt,pub-key=...,priv-key=...,sign-method=...,ttl=..."; five minutes is
 // etcd's default of ttl.
 
 internal import Etcd
 package import Member
 
-/// What users get when they log in, as the operator wrote it.
+/// The parsed value of `--auth-token`.
 package enum AuthTokenSetting: Equatable, Sendable {
     case simple
     case jwt(JWTSetting)
-    /// Nobody can log in with a password.
+    /// Password logins are disabled.
     case none
 
-    /// Reads the value of the flag.
     init(_ text: String) throws(ValueError) {
         let words = text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         switch words.first ?? "" {
         case "" where words.count <= 1: self = .none
-        // Options mean nothing to simple tokens, in etcd neither.
+        // Simple tokens ignore any options, as in etcd.
         case "simple": self = .simple
         case "jwt": self = .jwt(try JWTSetting(options: words.dropFirst()))
         default:
@@ -31,9 +30,9 @@ package enum AuthTokenSetting: Equatable, Sendable {
 /// How JWTs are signed.
 package struct JWTSetting: Equatable, Sendable {
     package var method: JWTMethod
-    /// Path of the PEM file to verify with; empty: that of the private key serves for both.
+    /// The PEM file for verifying tokens; if empty, the public key is derived from the private key.
     package var publicKeyFile = ""
-    /// Path of the file to sign with; empty: tokens come from elsewhere.
+    /// The key file for signing tokens; if empty, this member only verifies tokens issued elsewhere.
     package var privateKeyFile = ""
     package var lifetimeSeconds: Int64 = 300
 

@@ -1,16 +1,15 @@
-// CipherSuite.swift: the names of --cipher-suites and what OpenSSL calls them. Belongs here: the
-// table. Never here: TLS itself (Transport). Source: IANA TLS cipher suite registry, cut to what
-// etcd 3.5 takes; suites that TLS 1.2 should no longer use (RC4, 3DES, static RSA) have only their names here.
+// CipherSuite.swift: the names that --cipher-suites accepts, and their OpenSSL equivalents.
+// Belongs here: the table. Never here: TLS itself (Transport).
+// Source: the IANA TLS cipher suite registry, limited to the suites that etcd 3.5 accepts.
 
 /// A suite of TLS 1.2 or 1.3 that both etcd and OpenSSL know.
 package struct CipherSuite: Hashable, Sendable {
-    /// The registered name, as etcd's flag takes it.
+    /// The IANA name, which etcd's flag uses.
     let name: String
-    /// What goes into OpenSSL's cipher list, or its list of TLS 1.3 suites.
+    /// The name for OpenSSL's cipher list, or for its list of TLS 1.3 suites.
     package let openSSLName: String
     let isTLS13: Bool
 
-    /// All suites that the flag takes.
     static let all: [CipherSuite] = [
         CipherSuite("TLS_AES_128_GCM_SHA256", "TLS_AES_128_GCM_SHA256", isTLS13: true),
         CipherSuite("TLS_AES_256_GCM_SHA384", "TLS_AES_256_GCM_SHA384", isTLS13: true),
@@ -32,7 +31,7 @@ package struct CipherSuite: Hashable, Sendable {
         CipherSuite("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"),
     ]
 
-    /// Suites that etcd takes and that are never used here: RC4, 3DES, and keys that RSA alone carries.
+    /// Suites that etcd accepts but Martlet never uses: RC4, 3DES and static RSA key exchange.
     static let obsoleteNames: Set<String> = [
         "TLS_RSA_WITH_RC4_128_SHA", "TLS_RSA_WITH_3DES_EDE_CBC_SHA", "TLS_RSA_WITH_AES_128_CBC_SHA",
         "TLS_RSA_WITH_AES_256_CBC_SHA", "TLS_RSA_WITH_AES_128_CBC_SHA256",
@@ -47,6 +46,5 @@ package struct CipherSuite: Hashable, Sendable {
         self.isTLS13 = isTLS13
     }
 
-    /// Finds a suite by its registered name.
     static func named(_ name: String) -> CipherSuite? { all.first { $0.name == name } }
 }

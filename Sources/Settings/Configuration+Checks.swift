@@ -1,13 +1,12 @@
-// Configuration+Checks.swift: what must hold between settings, and settings that follow from
-// others. Belongs here: rules over two or more settings. Never here: rules of one value
-// (Flag.swift, FlagTable*.swift). Source: etcd 3.5.16's checks at its start, observed; texts are
-// our own.
+// Configuration+Checks.swift: cross-checks between settings, and settings derived from others.
+// Belongs here: rules over two or more settings. Never here: rules for a single value (Flag.swift, FlagTable*.swift).
+// Source: etcd 3.5.16's startup checks, observed; the messages are Martlet's own.
 
 internal import Etcd
 internal import Member
 
 extension Configuration {
-    /// Fills in what follows from other settings, then checks all of them together.
+    /// Fills in derived settings, then checks all settings together.
     mutating func complete(
         with given: inout GivenSettings, opensPorts: Bool
     ) throws(ConfigurationError) {
@@ -15,7 +14,7 @@ extension Configuration {
         isDataDirectoryGiven = !dataDirectory.isEmpty
         if dataDirectory.isEmpty { dataDirectory = "\(name).martlet" }
         try discovery.check(alongside: initialCluster, martletMembers)
-        // Whether there is a cluster is found out each time.
+        // Automatic membership detects at each start whether a cluster exists, so the flag is ignored.
         if !martletMembers.isEmpty { initialClusterState = .new }
         if discovery.registry.isOn { initialClusterToken = discovery.registry.clusterToken }
         if !discovery.suffix.isEmpty, discovery.domain.isEmpty {
@@ -55,7 +54,7 @@ extension Configuration {
         let shown = FlagTable.flag(named: "auto-compaction-retention")?.shown(text) ?? text
         if given.text("auto-compaction-mode") == "revision" {
             if GoInteger.parse(text, as: Int64.self) == nil, GoDuration.parse(text) != nil {
-                // etcd takes its nanoseconds for a number of revisions, which no store ever has.
+                // etcd reads the duration's nanoseconds as a revision count, which no store ever reaches.
                 given.warnings.append(
                     "\(label): \(text) is a duration, but --auto-compaction-mode is revision: nothing is compacted"
                 )
@@ -79,7 +78,7 @@ extension Configuration {
         return duration == .zero ? .off : .periodic(duration)
     }
 
-    /// Checks that the members fit into what is stored and sent of them.
+    /// Checks member names, URLs and the member count against `ClusterLimits`.
     package func checkSizes() throws(ConfigurationError) {
         for name in [name] + initialCluster.map(\.name) {
             guard name.utf8.count <= ClusterLimits.nameBytesMax else {
@@ -107,7 +106,7 @@ extension Configuration {
     private func checkURLs(_ given: inout GivenSettings) throws(ConfigurationError) {
         if given.setting("listen-client-urls") != nil, given.setting("advertise-client-urls") == nil
         {
-            // etcd asks for it on the command line and among variables only.
+            // etcd enforces this for flags and environment variables, but not for a configuration file.
             guard given.isFromFile else {
                 throw .conflict(
                     text: "--advertise-client-urls is required when --listen-client-urls is given")
@@ -133,10 +132,10 @@ extension Configuration {
         }
     }
 
-    /// What the kernel takes as the path of a socket.
+    /// The size of `sun_path` on Linux, without the terminating NUL.
     private static let socketPathBytesMax = 107
 
-    /// Checks the settings of TLS where there is any; where there is none they have no effect, as in etcd.
+    /// Checks the client TLS settings; as in etcd, they have no effect if no listener uses TLS.
     private mutating func checkTLS(_ given: inout GivenSettings) throws(ConfigurationError) {
         let urls = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs
         let secure = urls.first(where: \.scheme.isSecure)
@@ -145,8 +144,8 @@ extension Configuration {
             try checkCiphers()
         }
         if clientCertAuth, trustedCAFile.isEmpty {
-            // With a certificate of its own make etcd asks nobody for one. The name in one that nobody checked must
-            // not make its owner a user.
+            // With --auto-tls, etcd does not request client certificates. The name in an unverified certificate must
+            // not authenticate a user.
             clientCertAuth = !certFile.isEmpty && secure != nil
             given.warnings.append(
                 clientCertAuth
@@ -179,7 +178,7 @@ extension Configuration {
         }
     }
 
-    /// What of the settings a place without TLS ignores; nil if nothing.
+    /// A warning about a TLS setting that a plaintext listener ignores; nil if none is set.
     private func ignoredTLSSetting(at url: EndpointURL) -> String? {
         if requiresClientCertificate { return "client certificates are not required there" }
         let given = [
@@ -203,7 +202,7 @@ extension Configuration {
             ("--client-crl-file", !clientCRLFile.isEmpty),
             ("--client-cert-allowed-hostname", !clientAllowedHostnames.isEmpty && requestsNoCertificate),
         ] where isGiven {
-            // What a certificate says means nothing unless its issuer is known, and etcd lets everybody in.
+            // A certificate's contents mean nothing without a trusted issuer; etcd would admit every client.
             throw .conflict(
                 text: "\(flag) needs --trusted-ca-file with the CA that issues client certificates")
         }
@@ -220,7 +219,7 @@ extension Configuration {
         }
     }
 
-    /// A cluster that elects more slowly helps nobody (etcd's own bound).
+    /// The same limit as in etcd.
     private static let electionTimeoutMillisecondsMax = 50_000
 
     private func checkTimes() throws(ConfigurationError) {
@@ -238,7 +237,7 @@ extension Configuration {
         }
     }
 
-    /// One late heartbeat must not start an election, and after the election timeout one starts anyway.
+    /// The failover timeout must tolerate one late heartbeat, and is pointless above the election timeout.
     private func checkFailoverTimeout() throws(ConfigurationError) {
         guard failoverTimeoutMilliseconds > 0 else { return }
         guard preVote else {
@@ -255,7 +254,7 @@ extension Configuration {
                 + "--heartbeat-interval) to \(electionTimeoutMilliseconds) ms (--election-timeout)")
     }
 
-    /// A small number is most likely meant as megabytes.
+    /// Rejects a very low limit, which was most likely meant as megabytes.
     private func checkMemoryLimit() throws(ConfigurationError) {
         guard memoryLimitBytes > 0, memoryLimitBytes < MemoryBudget.limitBytesMin else { return }
         throw .conflict(
@@ -264,7 +263,7 @@ extension Configuration {
                 + "\(MemoryBudget.limitBytesMin) (64 MiB)")
     }
 
-    /// A schedule without a place for its backups would look like one that is kept.
+    /// Rejects backup flags that would have no effect, so that operators do not wrongly believe they have backups.
     private func checkBackups(_ given: GivenSettings) throws(ConfigurationError) {
         func refuse(_ names: [String], without requirement: String) throws(ConfigurationError) {
             for name in names {
@@ -296,7 +295,7 @@ extension Configuration {
     }
 
     private func warnAboutLimits(in given: inout GivenSettings) {
-        // Whoever asked for more than there can be was told.
+        // A value above the maximum has already caused a warning when it was clamped.
         if maxRequestBytes > 10 << 20, maxRequestBytes < ReplicaLimits.requestBytesMax {
             given.warnings.append(
                 "--max-request-bytes is above 10 MiB: large requests delay all other requests")

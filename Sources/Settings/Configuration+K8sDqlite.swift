@@ -1,11 +1,10 @@
-// Configuration+K8sDqlite.swift: the command line and the folder of k8s-dqlite as the settings of a member.
-// Belongs here: what each of them stands for. Never here: the flags (FlagTable+K8sDqlite.swift), joining a cluster,
-// old data. From here on there is one way for all members.
+// Configuration+K8sDqlite.swift: translates k8s-dqlite's flags and storage directory into an ordinary configuration.
+// Belongs here: that mapping. Never here: the flags (FlagTable+K8sDqlite.swift), joining a cluster, migrating data.
 
 internal import Etcd
 
 extension Configuration {
-    /// Flags of a member that say what the storage directory or a flag of k8s-dqlite says.
+    /// Martlet flags that are rejected because the storage directory or a k8s-dqlite flag determines them.
     private static let derivedFlags: Set<String> = [
         "name", "data-dir", "config-file", "listen-client-urls", "listen-client-http-urls",
         "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls",
@@ -13,14 +12,14 @@ extension Configuration {
         "discovery-srv-name",
     ]
 
-    /// The default of `--max-request-bytes`: gRPC's 4 MiB, which k8s-dqlite accepts, and room for the transaction.
+    /// The default of `--max-request-bytes`: gRPC's 4 MiB, which k8s-dqlite accepts, plus transaction overhead.
     private static let k8sDqliteRequestBytes = (4 << 20) + (64 << 10)
 
-    /// Reads a command line of k8s-dqlite; flags of a member that it does not know count as well.
+    /// Parses a k8s-dqlite command line, which may also contain Martlet's own flags.
     ///
     /// - Parameters:
-    ///   - environment: variables; those of etcd do not count, and none of dqlite's does anything.
-    ///   - readFile: returns the text of a file; nil if there is none.
+    ///   - environment: only used to warn that etcd's and dqlite's variables are ignored.
+    ///   - readFile: returns the text of a file; nil if the file does not exist.
     static func load(
         k8sDqlite flags: CommandLineFlags, environment: [String: String],
         readFile: (String) throws(ConfigurationError) -> String?
@@ -70,7 +69,7 @@ extension Configuration {
         return .run(configuration, warnings: own.warnings + others.warnings)
     }
 
-    /// Fills in what the flags and files of k8s-dqlite say of the member.
+    /// Derives the member's settings from k8s-dqlite's flags and files.
     private mutating func applyStorageFolder(_ others: GivenSettings) throws(ConfigurationError) {
         let settings = k8sDqlite
         guard let address = settings.folder.address, let url = settings.peerURL(of: address) else {

@@ -1,31 +1,32 @@
-// Configuration+Load.swift: from flags, variables and file to a checked configuration. Belongs
-// here: precedence and warnings. Never here: single values (Flag.swift), checks across them
-// (Configuration+Checks.swift). Source: etcd: a configuration file makes flags and variables
-// ignored; else a flag wins over its variable; unknown variables and unknown keys of the file only
-// warn, unless they were meant to restrict access (ConfigurationFile+Security.swift).
+// Configuration+Load.swift: builds a checked configuration from flags, environment variables and the configuration
+// file.
+// Belongs here: precedence and warnings. Never here: single values (Flag.swift), cross-checks
+// (Configuration+Checks.swift).
+// Source: etcd. With a configuration file, flags and variables are ignored; otherwise a flag overrides its variable.
+// Unknown variables and keys only warn, unless they were meant to restrict access (ConfigurationFile+Security.swift).
 
 internal import Etcd
 
-/// The texts of all settings that were given, with where each came from.
+/// The unparsed values of all explicitly given settings, with the source of each.
 struct GivenSettings {
     struct Setting {
         let text: String
-        /// What an error calls the setting: its flag, its variable, or its key and file.
+        /// How error messages name the setting: by its flag, its variable, or its key and file.
         let label: String
     }
 
     private var byName: [String: Setting] = [:]
     var warnings: [String] = []
-    /// Whether a configuration file was read, and nothing else.
+    /// Whether the settings came from a configuration file, in which case flags and variables are ignored.
     var isFromFile = false
 
-    /// What was given for a flag, by its present name.
+    /// The given setting for a flag's current name; nil if it was not given.
     func setting(_ name: String) -> Setting? { byName[name] }
 
-    /// What was given for a flag, or else its default.
+    /// The given value of a flag, or else its default.
     func text(_ flag: Flag) -> String { byName[flag.name]?.text ?? flag.defaultText }
 
-    /// What was given for a flag of the table, or else its default.
+    /// The given value or the default of the flag with this name, which must be in `FlagTable`.
     func text(_ name: String) -> String {
         guard let flag = FlagTable.flag(named: name) else {
             preconditionFailure("no flag \(name) in the table")
@@ -33,15 +34,14 @@ struct GivenSettings {
         return text(flag)
     }
 
-    /// Drops all settings but those of these flags.
     mutating func keep(only names: [String]) {
         byName = byName.filter { names.contains($0.key) }
     }
 
-    /// Takes over one setting; `name` may be a former name.
+    /// Records a setting; `name` is the spelling that was used, which may be a deprecated name.
     mutating func set(_ flag: Flag, as name: String, text: String, label: String) {
         byName[flag.name] = Setting(text: text, label: label)
-        // Of one without effect it is told that it has none.
+        // A flag without effect gets its own warning, so it needs no deprecation warning.
         if name != flag.name, flag.support == .implemented {
             warnings.append("\(label) is deprecated: use --\(flag.name)")
         }
@@ -51,18 +51,18 @@ struct GivenSettings {
 extension Configuration {
     /// What the command line asks the process to do.
     package enum Outcome: Equatable, Sendable {
-        /// Serve; the warnings belong in the log.
+        /// Run the server; the caller logs the warnings.
         case run(Configuration, warnings: [String])
         case printVersion
         case printHelp
     }
 
-    /// Reads everything that was given; any error means exit status 2.
+    /// Loads the server's configuration; any error means exit status 2.
     ///
     /// - Parameters:
-    ///   - arguments: the words after the program's name.
-    ///   - environment: all variables; only those that begin with ETCD_ are looked at.
-    ///   - opensPorts: whether the process will: one that only writes files needs no certificates.
+    ///   - arguments: the command line without the program name.
+    ///   - environment: all environment variables; only those that begin with ETCD_ are used.
+    ///   - opensPorts: false for a command that only writes files, and so needs no certificates.
     ///   - readFile: returns the text of the configuration file.
     package static func load(
         arguments: [String], environment: [String: String], opensPorts: Bool = true,
@@ -96,11 +96,11 @@ extension Configuration {
         return .run(configuration, warnings: given.warnings)
     }
 
-    /// Reads the settings that a command shares with the server.
+    /// Loads the settings that a subcommand shares with the server.
     ///
     /// Unlike for the server, a flag also overrides the configuration file.
-    /// - Parameter names: the flags whose variables or keys count; nil for all.
-    /// - Returns: also the label of each of these flags that a variable or key has set, by the flag's name.
+    /// - Parameter names: the flags that may be inherited from variables or the configuration file; nil for all.
+    /// - Returns: the configuration, and the label of each inherited setting by flag name.
     package static func load(
         shared arguments: [String], environment: [String: String], only names: [String]?
     ) throws(ConfigurationError) -> (Configuration, inherited: [String: String]) {
@@ -117,7 +117,8 @@ extension Configuration {
         return (configuration, inherited)
     }
 
-    /// The flag by which a command names another member than the one that the variables configure; nil for none.
+    /// The flag (`data-dir` or `name`) that selects a different member than the environment configures; nil if none
+    /// does.
     package static func flagOfAnotherMember(in arguments: [String], environment: [String: String])
         -> String?
     {
@@ -132,12 +133,12 @@ extension Configuration {
             let given = try settings(in: environment)
             return names.first { words(flags.text(of: $0)) != words(given.setting($0)?.text) }
         } catch {
-            // A configuration that cannot be read is not known to be that member's.
+            // If the configuration cannot be read, assume that it belongs to a different member.
             return names.first
         }
     }
 
-    /// What the variables set, or the configuration file that they name.
+    /// The settings from the environment variables, or from the file that ETCD_CONFIG_FILE names.
     private static func settings(in environment: [String: String]) throws(ConfigurationError)
         -> GivenSettings
     {
@@ -158,7 +159,7 @@ extension Configuration {
         return value
     }
 
-    /// Variables that are no settings and need no warning; the last two stand for no flag, whatever their names.
+    /// ETCD_ variables that set no flag and cause no warning; the last two do not map to `--version` or `--help`.
     private static let otherVariables: Set<String> = [
         "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION", "ETCD_HELP",
     ]
@@ -197,7 +198,7 @@ extension Configuration {
     ) throws(ConfigurationError) {
         let file = try ConfigurationFile(yaml: try readFile(path), path: path)
         given.isFromFile = true
-        // Where a file has an old name and the one that took its place, the latter counts.
+        // Deprecated keys are applied first, so that the current key wins if a file has both.
         let isOld = { (item: ConfigurationFile.Item) in
             FlagTable.name(forKey: item.key).map { FlagTable.flag(named: $0)?.name != $0 } ?? false
         }
@@ -232,7 +233,7 @@ extension Configuration {
             "\(path) takes precedence, so these are ignored: " + ignored.joined(separator: ", "))
     }
 
-    /// Runs each flag's parser and its standing.
+    /// Runs each flag's parser, and records warnings for flags without effect and errors for unsupported ones.
     mutating func apply(
         _ flags: [Flag], _ given: inout GivenSettings
     ) throws(ConfigurationError) {

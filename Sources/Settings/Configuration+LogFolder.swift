@@ -1,10 +1,10 @@
-// Configuration+LogFolder.swift: where --wal-dir wants the log.
-// Belongs here: paths that mean the same. Never here: what lies there (LogDirectory.swift).
+// Configuration+LogFolder.swift: the WAL directory that --wal-dir selects.
+// Belongs here: normalizing and comparing paths. Never here: the directory's contents (LogDirectory.swift).
 
 internal import Glibc
 
 extension Configuration {
-    /// The folder of `--wal-dir` as a whole path; nil if the log lies in the data directory anyway.
+    /// The absolute path of `--wal-dir`; nil if it is unset or points to the default location in the data directory.
     package var logFolder: String? {
         guard !walDirectory.isEmpty else { return nil }
         let folder = Self.absolutePath(walDirectory)
@@ -12,7 +12,7 @@ extension Configuration {
         return folder == data || "\(folder)/".hasPrefix("\(data)/log/") ? nil : folder
     }
 
-    /// A path that means the same wherever the process is started.
+    /// Resolves a path against the working directory, and removes "." and empty components.
     package static func absolutePath(_ path: String) -> String {
         var start = ""
         if !path.hasPrefix("/"), let folder = getcwd(nil, 0) {

@@ -1,45 +1,42 @@
-// Configuration.swift: everything the process was told, checked and typed. Belongs here: the
-// settings and what follows from them. Never here: where a value came from
-// (Configuration+Load.swift), its flag and default text (FlagTable*.swift). Defaults stand once, in
-// the flag table.
+// Configuration.swift: all settings of the process, typed and checked.
+// Belongs here: the settings and values derived from them. Never here: where a value came from
+// (Configuration+Load.swift), flag names and defaults (FlagTable*.swift).
 
 package import Etcd
 package import Member
 
 /// The settings of one node.
 ///
-/// Built by ``load(arguments:environment:readFile:)`` only, so each value has passed its flag's
-/// parser and the cross checks.
+/// Built only by the `load` functions, so each value has passed its flag's parser and the cross-checks.
 package struct Configuration: Sendable, Equatable {
-    // Identity and places.
+    // Name, directories and listeners.
     package var name = ""
     package var dataDirectory = ""
-    /// Whether a setting names it; otherwise `DefaultDataDirectory` chooses.
+    /// Whether `--data-dir` was set; otherwise `DefaultDataDirectory` chooses the directory.
     package var isDataDirectoryGiven = false
-    /// Where the log is to lie; empty for the data directory.
+    /// The directory of the WAL; empty to use the data directory.
     package var walDirectory = ""
     package var listenClientURLs: [EndpointURL] = []
     package var listenClientHTTPURLs: [EndpointURL] = []
     package var listenMetricsURLs: [EndpointURL] = []
     package var listenPeerURLs: [EndpointURL] = []
-    /// Whether that is the default, which nobody asked for.
+    /// Whether `listenPeerURLs` is the default because `--listen-peer-urls` was not set.
     package var listensToPeersByDefault = false
     package var advertiseClientURLs: [EndpointURL] = []
     /// Whether other processes may listen on the same ports.
     package var socketReusePort = false
 
-    // The cluster at its first start.
+    // Bootstrap and membership.
     package var initialAdvertisePeerURLs: [EndpointURL] = []
     package var initialCluster: [InitialMember] = []
     package var initialClusterToken = ""
-    /// Where DNS names the members instead of `--initial-cluster`.
     package var discovery = DiscoverySettings()
     package var initialClusterState = InitialClusterState.new
-    /// Where a member that organises itself looks for the others; empty for one that does not.
+    /// The seeds for automatic membership; empty if it is off.
     package var martletMembers = MemberSeeds()
     /// The file with the secret that members share; empty for none.
     package var joinTokenFile = ""
-    /// Whether initial members of other clusters can register here.
+    /// Whether this member serves as a discovery service for other clusters.
     package var enableDiscoveryService = false
     /// Whether membership changes that could lose the quorum are refused.
     package var strictReconfigCheck = true
@@ -52,19 +49,19 @@ package struct Configuration: Sendable, Equatable {
     package var electionTimeoutMilliseconds = 0
     /// The threshold of the failure detector; 0 to derive it from the heartbeat interval.
     package var failoverTimeoutMilliseconds = 0
-    /// Whether an unresponsive leader is replaced before the election timeout: not if only that timeout was given.
+    /// Whether an unresponsive leader is replaced before the election timeout; off if only `--election-timeout` was
+    /// set.
     package var fastFailover = true
-    /// Whether a member asks, before it campaigns, if it could win.
     package var preVote = true
-    /// Bytes of the log that are kept for members that are behind, beyond what recovery needs.
+    /// Bytes of Raft log retained for lagging members, beyond what crash recovery needs.
     package var logRetentionBytes: Int64 = 0
-    /// How fast a snapshot is sent to a member; nil for as fast as the connection takes it.
+    /// The rate limit for sending a snapshot to a member; nil for no limit.
     package var snapshotBytesPerSecond: Int64? = 64 << 20
-    /// What Maintenance.Snapshot sends to clients.
+    /// The file format that Maintenance.Snapshot sends to clients.
     package var snapshotFormat = SnapshotFormat.etcd
-    /// Whether this member keeps the cluster from a format with encoded values.
+    /// Whether this member prevents the cluster from upgrading to a format with encoded values.
     package var keepsPlainValues = false
-    /// The memory within which the member keeps its caches and buffers; 0 for the limit of its control group alone.
+    /// The memory limit for the member's caches and buffers; 0 to use the cgroup's limit or the default.
     package var memoryLimitBytes: Int64 = 0
 
     // TLS of the client listeners.
@@ -72,33 +69,30 @@ package struct Configuration: Sendable, Equatable {
     package var keyFile = ""
     package var trustedCAFile = ""
     package var clientCertAuth = false
-    /// Lists of client certificates that count no more; empty for none.
+    /// The certificate revocation lists for client certificates; empty for none.
     package var clientCRLFile = ""
-    /// Host names of which a client's certificate must carry one; empty for any.
+    /// A client certificate must be valid for one of these host names; empty to allow any.
     package var clientAllowedHostnames: [String] = []
-    /// Whether a certificate for clients is made where none is given: `--auto-tls`.
+    /// Whether a self-signed server certificate is generated if `certFile` is empty.
     package var autoTLS = false
-    /// Whether `certFile` and `keyFile` are of that make.
+    /// Whether `certFile` and `keyFile` were generated by `--auto-tls`.
     package var isSelfSigned = false
-    /// How long a certificate of our own make is valid.
     package var selfSignedCertValidityYears = 1
     package var tlsMinVersion: TLSVersionSetting?
     package var tlsMaxVersion: TLSVersionSetting?
     package var cipherSuites: [CipherSuite] = []
-    /// Names of `--cipher-suites` that etcd knows and TLS 1.2 should no longer use.
+    /// Names in `--cipher-suites` that etcd accepts but Martlet ignores as insecure.
     package var obsoleteCipherSuites: [String] = []
 
-    // TLS between members.
     package var peerTLS = PeerTLSSettings()
 
     // Limits.
     package var maxRequestBytes = 0
     package var maxTxnOps = 0
     package var maxConcurrentStreams: UInt32 = 0
-    /// The greatest size of the database; nil = none.
+    /// The maximum size of the database; nil for no quota.
     package var quotaBackendBytes: Int64?
 
-    // Backups.
     package var backup = BackupSettings()
 
     // Compaction and watches.
@@ -108,11 +102,11 @@ package struct Configuration: Sendable, Equatable {
     package var watchProgressNotifyInterval = Duration.zero
 
     // gRPC and HTTP.
-    /// The least time between pings of a client; more often is answered with GOAWAY.
+    /// The minimum interval between a client's pings; more frequent pings cause a GOAWAY.
     package var keepaliveMinTime = Duration.zero
     /// The time without traffic after which the server pings; zero = never.
     package var keepaliveInterval = Duration.zero
-    /// How long the server waits for the answer to its ping.
+    /// How long the server waits for its ping to be acknowledged.
     package var keepaliveTimeout = Duration.zero
     /// Allowed origins; "*" alone = all.
     package var corsOrigins: [String] = []
@@ -120,7 +114,7 @@ package struct Configuration: Sendable, Equatable {
     package var hostWhitelist: [String] = []
     package var enableGRPCGateway = true
     package var enableV2 = false
-    /// Whether anybody may read the status page, and the report behind it.
+    /// Whether the status page and its underlying report are served without authentication.
     package var servesStatusPage = true
     package var metricsLevel = MetricsLevel.basic
 
@@ -128,10 +122,9 @@ package struct Configuration: Sendable, Equatable {
     package var logLevel = LogSeverity.info
     package var logFormat = LogFormat.json
     package var logOutputs: [LogOutput] = []
-    /// Whether log files make way for new ones, and when.
     package var enableLogRotation = false
     package var logRotation = Rotation.never
-    /// Where every call is written down; nil for nowhere.
+    /// The destination of the audit log; nil if it is off.
     package var auditLogOutput: LogOutput?
     package var auditRotation = Rotation.never
     package var warningApplyDuration = Duration.zero
@@ -141,39 +134,38 @@ package struct Configuration: Sendable, Equatable {
     package var authToken = AuthTokenSetting.simple
     package var bcryptCost = 0
     package var authTokenTTLSeconds = 0
-    /// Whether Status and MemberList need no user.
+    /// Whether Status and MemberList are allowed without authentication.
     package var allowsAnonymousStatus = false
 
-    /// What k8s-dqlite was told, if this is a start in its place.
+    /// The k8s-dqlite settings, if this process runs as a replacement for k8s-dqlite.
     package internal(set) var k8sDqlite = K8sDqliteSettings()
 
-    // Dangerous ones.
-    /// Skips every sync of the log: a crash of the machine then loses acknowledged writes.
+    // Unsafe settings.
+    /// Skips every fsync of the WAL, so a host crash loses acknowledged writes.
     package var unsafeNoFsync = false
     package var forceNewCluster = false
     package var featureGates = FeatureGates()
-    /// Settings that a first start must not go on with.
+    /// Unsupported settings, which make a first start fail.
     package var unsupportedSettings: [UnsupportedSetting] = []
 
-    /// What the parser of a flag has to say of a value that it took; the load makes warnings of them.
+    /// Warnings from the flag parser that is running; `apply` collects and clears them after each flag.
     var parserWarnings: [String] = []
 
-    /// Whether there is a file that somebody may rotate, and want opened anew.
+    /// Whether any log goes to a file, which has to be reopened after external rotation.
     package var writesFiles: Bool {
         let isFile = logOutputs.contains { if case .file = $0 { true } else { false } }
         if case .file = auditLogOutput { return true }
         return isFile
     }
 
-    /// Whether client listeners ask for, and verify, a certificate of the client.
+    /// Whether client listeners request and verify a client certificate.
     ///
-    /// As in etcd a trusted CA alone suffices to demand one.
+    /// As in etcd, setting a trusted CA is enough to require client certificates.
     package var requiresClientCertificate: Bool { clientCertAuth || !trustedCAFile.isEmpty }
 
-    /// Where clients are served, and with what.
+    /// The client listeners, with the protocols that each one serves.
     ///
-    /// `--listen-client-http-urls` moves HTTP away from the other client URLs; a URL in both lists
-    /// serves both.
+    /// If `--listen-client-http-urls` is set, the other client URLs serve only gRPC; a URL in both lists serves both.
     package var clientListeners: [ClientListener] {
         let split = !listenClientHTTPURLs.isEmpty
         let rpc = listenClientURLs.map { url in
@@ -192,23 +184,21 @@ package struct Configuration: Sendable, Equatable {
         }
     }
 
-    /// The longest a request may take in the replica: 5 s and two election timeouts, as in etcd.
+    /// The maximum time that a request may take in the replica: 5 s plus two election timeouts, as in etcd.
     package var requestTimeout: Duration { .milliseconds(5000 + 2 * electionTimeoutMilliseconds) }
 
-    /// The least time to live a lease gets, in seconds: one and a half election timeouts, rounded
-    /// up.
+    /// The minimum lease TTL: 1.5 election timeouts, rounded up to whole seconds.
     package var minimumLeaseTTLSeconds: Int64 {
         Int64((electionTimeoutMilliseconds * 3 / 2 + 999) / 1000)
     }
 
-    /// The greatest message a client may send, in bytes: the request and half a MiB around it.
+    /// The maximum size of a client's message: the request limit plus 512 KiB of overhead.
     package var receiveMessageBytesMax: Int { maxRequestBytes + 524_288 }
 }
 
-/// One place where clients are served.
 package struct ClientListener: Hashable, Sendable {
     package var url: EndpointURL
-    /// The URL without TLS at the place of one with it, where both are served there.
+    /// The plaintext URL, if this listener serves both TLS and plaintext on one address.
     package var plainURL: EndpointURL?
     package let servesRPC: Bool
     package let servesHTTP: Bool
@@ -222,7 +212,7 @@ package struct ClientListener: Hashable, Sendable {
         self.servesHTTP = servesHTTP
     }
 
-    /// The two as one listener, if they are the same place and service, once with TLS and once without; else nil.
+    /// Merges a TLS and a plaintext listener that have the same address and protocols; nil for any other pair.
     fileprivate func joined(with other: ClientListener) -> ClientListener? {
         let isSameAddress =
             url.host == other.url.host && url.port == other.url.port
@@ -245,7 +235,7 @@ package struct UnsupportedSetting: Equatable, Sendable {
 
 /// One member of `--initial-cluster`.
 package struct InitialMember: Hashable, Sendable {
-    /// Empty for one that was added and has not started.
+    /// Empty for a member that was added but has not started.
     package let name: String
     package var peerURLs: [EndpointURL]
 
@@ -254,29 +244,27 @@ package struct InitialMember: Hashable, Sendable {
     }
 }
 
-/// Whether the first start founds a cluster or joins one.
+/// Whether the first start bootstraps a cluster or joins one.
 package enum InitialClusterState: String, Sendable, CaseIterable {
     case new, existing
 }
 
-/// `--metrics`.
 package enum MetricsLevel: String, Sendable, CaseIterable {
     case basic
-    /// Adds the histogram of the time each RPC took.
+    /// Adds a latency histogram for each RPC.
     case extensive
 }
 
-/// `--log-format`.
 package enum LogFormat: String, Sendable, CaseIterable {
     case json, console
 }
 
-/// `--log-level`, in etcd's words.
+/// The values of `--log-level`, with etcd's names.
 package enum LogSeverity: String, Sendable, CaseIterable {
     case debug, info, warn, error, dpanic, panic, fatal
 }
 
-/// One place of `--log-outputs`.
+/// One destination in `--log-outputs`.
 package enum LogOutput: Hashable, Sendable {
     case standardError
     case standardOutput

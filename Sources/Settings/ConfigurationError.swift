@@ -1,24 +1,23 @@
-// ConfigurationError.swift: what may be wrong with flags, variables and the configuration file.
-// Belongs here: the cases and their texts for operators. Never here: deciding what is wrong (the
-// parsers and checks beside it), printing or exiting (Process.swift, which ends with status 2).
+// ConfigurationError.swift: errors in flags, environment variables and the configuration file.
+// Belongs here: the cases and their messages for operators. Never here: detecting errors (the parsers and checks in
+// this directory), printing them or exiting with status 2 (Process.swift).
 
-/// A reason why the process must not start with what it was given.
+/// A configuration error that prevents the process from starting.
 package enum ConfigurationError: Error, Equatable, CustomStringConvertible {
-    /// A flag that no release of etcd has.
+    /// A flag that neither etcd nor Martlet has.
     case unknownFlag(name: String, suggestion: String?)
-    /// A word where a flag was expected.
+    /// A positional argument where a flag was expected.
     case strayArgument(text: String)
-    /// A command of etcd's binary that is not part of this one.
+    /// A subcommand of etcd's binary that Martlet does not include.
     case etcdCommand(name: String)
-    /// A flag at the end of the line that needs a value.
+    /// The last argument is a flag that needs a value.
     case missingValue(flag: String)
-    /// A value that its setting does not take.
     case badValue(setting: String, value: String, expected: String)
-    /// A setting of etcd that this version cannot honour and must not ignore.
+    /// An etcd setting that Martlet does not support and must not ignore.
     case refused(setting: String, reason: String)
     /// Settings that are each valid but not together.
     case conflict(text: String)
-    /// A configuration file that cannot be read or understood.
+    /// A configuration file that cannot be read or parsed.
     case file(path: String, problem: String)
 
     package var description: String {

@@ -1,6 +1,6 @@
 // ConfigurationFile+Security.swift: unknown keys of --config-file that were meant to restrict access.
-// Belongs here: recognizing them, and saying where they belong. Never here: keys that are known
-// (Configuration+Load.swift). etcd ignores these keys, and then serves clients that the operator meant to keep out.
+// Belongs here: recognizing such keys and suggesting the correct ones. Never here: known keys
+// (Configuration+Load.swift). etcd ignores unknown keys, and then serves clients that the operator meant to keep out.
 
 internal import Etcd
 
@@ -14,9 +14,9 @@ extension ConfigurationFile.Item {
             || flag.group == .security && flag.name != "self-signed-cert-validity"
     }
 
-    /// Why the start must not go on with this unknown key; nil if a warning is enough.
+    /// The error message if this unknown key must prevent startup; nil if a warning is enough.
     ///
-    /// - Parameter given: what the known keys of the file say.
+    /// - Parameter given: the settings from the file's known keys.
     func securityProblem(beside given: GivenSettings) -> String? {
         // Turning something off that is off by default changes nothing.
         guard !["", "false", "no", "off"].contains(text.lowercased()) else { return nil }
@@ -32,7 +32,7 @@ extension ConfigurationFile.Item {
             let keys = FlagTable.security.compactMap { $0.key?.splitOnce(at: "\(section).").1 }
             return "\(ignored): the keys of \(section) are \(keys.joined(separator: ", "))"
         }
-        // A copy of a setting that is also in its proper place.
+        // Harmless if the correct key is also present with the same value.
         guard given.setting(flag.name)?.text != ConfigurationFile.flagText(self, for: flag) else {
             return nil
         }
@@ -45,7 +45,7 @@ extension ConfigurationFile.Item {
         return "\(ignored): write it as \(location)"
     }
 
-    /// The section, empty at the top level, and the key in it; spelled as flags are, also if written as a variable.
+    /// The section (empty at the top level) and the key within it, normalized from variable or flag spelling.
     private var parts: (section: String, name: String) {
         let plain = String(key.lowercased().map { $0 == "_" ? "-" : $0 })
         let (head, tail) = plain.splitOnce(at: ".")
@@ -53,19 +53,19 @@ extension ConfigurationFile.Item {
         return (tail == nil ? "" : head, String(name))
     }
 
-    /// The flag whose name or key is this name, or a misspelling of it.
+    /// The flag whose name or key equals `name` or is within a small edit distance of it.
     private static func flag(named name: String, near section: String, among flags: [Flag]) -> Flag?
     {
-        // Below a section for peers "cert-file" is the peers' certificate.
+        // In a peer section, prefer peer flags: there "cert-file" means --peer-cert-file.
         let ordered =
             flags.filter { $0.name.hasPrefix("peer-") == section.hasPrefix("peer") } + flags
         let distances = ordered.map { flag in
-            // The keys of discovery-config are too short to stand alone.
+            // Only security keys match without their section; the keys of discovery-config are too generic for that.
             let leaf = flag.group == .security ? flag.key?.splitOnce(at: ".").1 : nil
             return [flag.name, leaf ?? flag.name].map { FlagTable.editDistance($0, name) }.min()
                 ?? .max
         }
-        // Short names are too close to other words, and are recognized only as they are.
+        // Short names must match exactly, because they are too similar to unrelated words.
         guard let minimum = distances.min(), minimum <= min(2, name.utf8.count / 6),
             let index = distances.firstIndex(of: minimum)
         else { return nil }

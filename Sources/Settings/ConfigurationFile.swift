@@ -1,14 +1,14 @@
-// ConfigurationFile.swift: --config-file: reading it and flattening its YAML to settings. Belongs
-// here: bytes to keys and texts. Never here: what a value means (Flag.swift), precedence
-// (Configuration+Load.swift). Source: etcd.conf.yml.sample's keys; etcd 3.5.16, observed: any case of a key, and of
-// several in one mapping the last by its bytes that has a value. etcd reads durations as numbers of nanoseconds there;
-// "5s" is taken too.
+// ConfigurationFile.swift: reads --config-file and flattens its YAML to settings.
+// Belongs here: turning bytes into keys and strings. Never here: parsing values (Flag.swift), precedence
+// (Configuration+Load.swift).
+// Source: the keys of etcd.conf.yml.sample; etcd 3.5.16, observed: keys are case-insensitive, and among variants of a
+// key the last non-null one in byte order wins. etcd reads durations as nanoseconds; Martlet also accepts "5s".
 
 import Glibc
 
-/// A configuration file as pairs of keys and texts.
+/// A configuration file as a flat list of keys and string values.
 package struct ConfigurationFile {
-    /// More than any real file, little enough to hold.
+    /// Larger than any real configuration file, yet small enough to read into memory.
     static let bytesMax = 1 << 20
 
     struct Item {
@@ -20,7 +20,6 @@ package struct ConfigurationFile {
     private(set) var items: [Item] = []
     private let path: String
 
-    /// Reads the text of a file.
     init(yaml: String, path: String) throws(ConfigurationError) {
         self.path = path
         let root: YAML?
@@ -59,7 +58,7 @@ package struct ConfigurationFile {
         }
     }
 
-    /// What a mapping holds, in the order in which it counts: what it merges comes before its own.
+    /// A mapping's entries in the order in which they are applied: merged (`<<`) entries first, then its own by key.
     private func inOrder(
         _ members: [(key: YAML, value: YAML)]
     ) throws(ConfigurationError) -> [(key: String, value: YAML)] {
@@ -78,7 +77,7 @@ package struct ConfigurationFile {
             + own.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
     }
 
-    /// The text of an item as the flag's parser takes it.
+    /// Converts an item's YAML value to the syntax that the flag's parser expects.
     static func flagText(_ item: Item, for flag: Flag) -> String {
         if flag.value.isBoolean {
             switch item.text.lowercased() {
@@ -87,7 +86,7 @@ package struct ConfigurationFile {
             default: return item.text
             }
         }
-        // As in etcd: else an empty list of hosts or origins would shut everybody out.
+        // As in etcd, empty means the default; otherwise an empty list of hosts or origins would reject all clients.
         let isWord = ["word", "version"].contains(flag.value.placeholder)
         if item.text.isEmpty, isWord || flag.value.placeholder == FlagValue.listPlaceholder {
             return flag.defaultText
@@ -95,7 +94,7 @@ package struct ConfigurationFile {
         if flag.value.placeholder == FlagValue.durationPlaceholder, Int64(item.text) != nil {
             return "\(item.text)ns"
         }
-        // JSON's numbers, which etcd makes of YAML's, may have an exponent: 5e9.
+        // etcd converts YAML to JSON, where integers may have an exponent, such as 5e9.
         if ["number", "bytes"].contains(flag.value.placeholder), Int64(item.text) == nil,
             let number = Double(item.text).flatMap({ Int64(exactly: $0) })
         {
@@ -112,13 +111,13 @@ package struct ConfigurationFile {
         return text
     }
 
-    /// The same of a file that need not be there: nil without it.
+    /// Like `read`, but returns nil if the file does not exist.
     static func readIfPresent(_ path: String) throws(ConfigurationError) -> String? {
         guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
         return try read(path)
     }
 
-    /// The text that bytes stand for, without the byte-order mark in front of it; nil if they are none.
+    /// Decodes UTF-8, or UTF-16 with a byte-order mark, and strips the mark; nil if the bytes are invalid.
     static func decoded(_ bytes: [UInt8]) -> String? {
         func units(high: Int, low: Int) -> [UInt16]? {
             guard bytes.count.isMultiple(of: 2) else { return nil }

@@ -1,67 +1,64 @@
-// PeerTLSSettings.swift: TLS between members: files, and who may connect.
-// Belongs here: the settings and what must hold between them. Never here: TLS itself (Transport).
-// Source: etcd's --peer-… flags; as there one certificate serves both directions unless the flags
-// --peer-client-… give another for the connections that this member opens.
+// PeerTLSSettings.swift: TLS between members: certificate files, and which peers may connect.
+// Belongs here: the settings and their cross-checks. Never here: TLS itself (Transport).
+// Source: etcd's --peer-… flags. As in etcd, one certificate serves both directions unless --peer-client-cert-file sets
+// another for outgoing connections.
 
 internal import Etcd
 
-/// How members prove to each other who they are.
+/// How members authenticate each other.
 package struct PeerTLSSettings: Equatable, Sendable {
-    /// The certificate shown to members that connect, with its chain; empty for none.
+    /// The certificate, with its chain, for incoming peer connections; empty for none.
     package var certFile = ""
     package var keyFile = ""
     /// The CA that other members' certificates must come from, in both directions.
     package var trustedCAFile = ""
-    /// Lists of certificates of that CA that count no more; empty for none.
+    /// The certificate revocation lists of that CA; empty for none.
     package var crlFile = ""
-    /// Whether this member makes its own certificate where none is given: `--peer-auto-tls`.
+    /// Whether a self-signed certificate is generated if `certFile` is empty.
     package var autoTLS = false
-    /// Whether the certificates of members that this one connects to are checked.
+    /// Whether the peer's certificate is verified on outgoing connections.
     ///
-    /// As in etcd not so where this member's is its own make: nobody could check those of the others.
+    /// As in etcd, it is not with `--peer-auto-tls`: the peers' self-signed certificates cannot be verified.
     package var verifiesServers = true
     /// `--peer-client-cert-file` and its key; see ``outgoingCertFile``.
     package var clientCertFile = ""
     package var clientKeyFile = ""
     var clientCertAuth = false
-    /// Common names of which a connecting member's certificate must carry one; empty for any.
+    /// A connecting peer's certificate must have one of these common names; empty to allow any.
     package var allowedCommonNames: [String] = []
-    /// Host names of which a connecting member's certificate must carry one; empty for any.
+    /// A connecting peer's certificate must be valid for one of these host names; empty to allow any.
     package var allowedHostnames: [String] = []
-    /// Whether the address a member connects from may be missing in its certificate.
+    /// Whether a connecting peer's source address need not be in its certificate's SANs.
     package var skipsClientSANVerification = false
 
-    /// Whether all members have one certificate, which is its own authority, as nodes of k8s-dqlite do.
+    /// Whether all members share one certificate that is its own CA, as k8s-dqlite nodes do.
     ///
-    /// It names the host of one of them at most: who has it is a member.
+    /// The certificate names at most one member's host, so possessing it is the only proof of membership.
     package private(set) var isShared = false
 
-    /// Nothing is set.
     init() {}
 
-    /// One certificate for all members, in both directions.
+    /// Uses one certificate for all members, in both directions.
     init(sharedCertFile: String, keyFile: String) {
         (certFile, self.keyFile, trustedCAFile) = (sharedCertFile, keyFile, sharedCertFile)
         (isShared, clientCertAuth, skipsClientSANVerification) = (true, true, true)
     }
 
-    /// Whether this member can serve TLS to others.
+    /// Whether both a certificate and its key are set.
     package var isComplete: Bool { !certFile.isEmpty && !keyFile.isEmpty }
 
-    /// Whether members that connect must show a certificate; as in etcd a trusted CA alone suffices.
+    /// Whether connecting peers must present a certificate; as in etcd, setting a trusted CA is enough.
     package var requiresCertificate: Bool { clientCertAuth || !trustedCAFile.isEmpty }
 
-    /// The certificate shown to members that this one connects to.
+    /// The certificate presented on outgoing peer connections.
     package var outgoingCertFile: String { clientCertFile.isEmpty ? certFile : clientCertFile }
-    /// The key of that certificate.
     package var outgoingKeyFile: String { clientCertFile.isEmpty ? keyFile : clientKeyFile }
 
-    /// Whether this member's certificate is its own make, which nobody can check.
     private var isSelfSigned: Bool { autoTLS && !isComplete }
 
-    /// Checks what was given together, for these places to listen at and these that others are told.
+    /// Cross-checks the settings against the peer URLs that this member listens on and advertises.
     ///
-    /// - Parameter hasOthers: whether there are other members, who would be refused.
+    /// - Parameter hasOthers: whether the cluster has other members; some settings only fail on their connections.
     func check(
         listening: [EndpointURL], advertised: [EndpointURL], hasOthers: Bool
     ) throws(ConfigurationError) {
@@ -69,7 +66,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
             throw .conflict(text: "--peer-cert-file and --peer-key-file must be set together")
         }
         for (flag, urls) in [
-            // Others connect there by TLS, which something in front of this member may speak; it connects to them too.
+            // An advertised TLS URL may be served by a proxy, but this member still needs TLS to reach its peers.
             ("--listen-peer-urls", listening),
             ("--initial-advertise-peer-urls", hasOthers ? advertised : []),
         ] {
@@ -79,7 +76,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
                         + "--peer-auto-tls")
             }
         }
-        // Elsewhere there is no TLS, and nothing of it has an effect, as in etcd.
+        // Without any TLS, the remaining settings have no effect, as in etcd.
         guard isComplete || (listening + advertised).contains(where: \.scheme.isSecure) else {
             return
         }
@@ -104,7 +101,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
         }
     }
 
-    /// Ends the start where members are to be told apart by certificates whose issuer is not known.
+    /// Rejects flags that restrict peer certificates but cannot be enforced without a trusted CA.
     private func checkWithoutCA() throws(ConfigurationError) {
         let requestsNoCertificate = !clientCertAuth || isSelfSigned
         for (flag, isGiven) in [
@@ -119,15 +116,16 @@ package struct PeerTLSSettings: Equatable, Sendable {
         }
     }
 
-    /// Takes back what can't have an effect, and was warned of: with a certificate of its own make etcd asks for none.
+    /// Turns off `clientCertAuth` if there is no CA and no certificate; etcd requests none with `--peer-auto-tls`
+    /// either.
     mutating func dropIneffective() {
         if trustedCAFile.isEmpty, !isComplete { clientCertAuth = false }
     }
 
-    /// The flag by which any certificate of the CA passes for any member; nil if each must be for its member's host.
+    /// The flag that lets any certificate from the CA impersonate any member; nil if no such flag is in effect.
     ///
-    /// Transport decides so (`PeerTLSConfiguration`): a second certificate need not name the host, and none need where
-    /// the operator skips that. A list of who may connect decides alone.
+    /// This mirrors `PeerTLSConfiguration` in Transport, which skips the host check if a separate client certificate is
+    /// used or SAN verification is off. If an allowlist of names is set, only that list is checked.
     private var flagAllowingImpersonation: String? {
         guard !isShared, !trustedCAFile.isEmpty, allowedCommonNames.isEmpty,
             allowedHostnames.isEmpty
@@ -136,12 +134,12 @@ package struct PeerTLSSettings: Equatable, Sendable {
         return outgoingCertFile == certFile ? nil : "--peer-client-cert-file"
     }
 
-    /// Whether a certificate passes for its own member alone.
+    /// Whether no flag lets a certificate impersonate other members.
     package var distinguishesMembers: Bool { flagAllowingImpersonation == nil }
 
-    /// What of these settings has no effect at these places to listen at, and whom they let in.
+    /// Warnings about settings that are insecure, or have no effect on these listeners.
     ///
-    /// - Parameter hasOthers: whether the cluster has other members, for which somebody could pass.
+    /// - Parameter hasOthers: whether the cluster has other members that an attacker could impersonate.
     func warnings(listening: [EndpointURL], hasOthers: Bool) -> [String] {
         var warnings: [String] = []
         if autoTLS, isComplete {
@@ -182,7 +180,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
         ]
     }
 
-    /// What a place without TLS lacks; nil if nobody expects it there.
+    /// The warning for a plaintext peer listener; nil if plaintext is harmless and no TLS setting is ignored.
     private func warning(ofPlain url: EndpointURL, hasOthers: Bool) -> String? {
         if hasOthers, !url.isLoopback {
             "anyone who can reach it can impersonate a member, without a certificate or password"
@@ -197,7 +195,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
 }
 
 extension EndpointURL {
-    /// Whether only this machine reaches a listener there.
+    /// Whether a listener on this URL is reachable only from the local host.
     fileprivate var isLoopback: Bool {
         scheme.isUnix || host == "localhost" || host == "::1" || host.hasPrefix("127.")
     }

@@ -1,25 +1,24 @@
-// Rotation.swift: when a log file makes way, and --log-rotation-config-json, which says so.
-// Belongs here: the flag's grammar, and which of its members are honoured. Never here: rotating.
-// Source: etcd's flag, whose members are those of the library that it hands them to; Go takes their names in any case,
-// and passes over those that it does not know. JSON is YAML.
+// Rotation.swift: log rotation settings, and the parser of --log-rotation-config-json.
+// Belongs here: the flag's syntax, and which of its fields are supported. Never here: rotating files.
+// Source: etcd's flag, whose fields are those of its log rotation library. Like Go, the parser matches field names
+// case-insensitively and ignores unknown ones. JSON is a subset of YAML, so the YAML parser reads it.
 
 internal import Etcd
 
-/// When a file makes way, and how many old ones stay.
+/// When a log file is rotated, and how many rotated files are retained.
 package struct Rotation: Equatable, Sendable {
-    /// The size above which a line goes into a new file; nil for never.
+    /// The size above which the file is rotated; nil to never rotate.
     package var bytesMax: Int?
-    /// How many old files stay, as PATH.1 (the newest), PATH.2 and so on.
+    /// The number of rotated files to retain, named PATH.1 (the newest), PATH.2 and so on.
     package var backups: Int
-    /// For how many days after its last line an old file stays; nil for any time.
+    /// Days after its last write for which a rotated file is retained; nil for no limit.
     package var daysMax: Int?
 
-    /// The file only grows.
     package static let never = Rotation(bytesMax: nil, backups: 0)
 }
 
 extension Rotation {
-    /// What the value of the flag asks for, and what of it has no effect here.
+    /// Parses the flag's value; also returns a warning for each field that has no effect.
     static func reading(
         json text: String
     ) throws(ValueError) -> (rotation: Rotation, ineffective: [String]) {
@@ -58,7 +57,7 @@ extension Rotation {
         return (rotation, ineffective)
     }
 
-    /// As many stay where no number is given: a disk must not fill up for want of one.
+    /// The default for `maxbackups`; etcd keeps all files, which can fill the disk.
     private static let backupsMax = 100
     private static let mebibytesMax = 1_000_000
 

@@ -1,55 +1,54 @@
-// StorageFolder.swift: the small files by which k8s-dqlite knows its node and the others.
-// Belongs here: their keys, reading them. Never here: writing them (ClusterFiles.swift), dqlite's own files.
+// StorageFolder.swift: the YAML files in which k8s-dqlite records its own node and the cluster.
+// Belongs here: parsing them. Never here: writing them (ClusterFiles.swift), dqlite's own files.
 // Source: k8s-dqlite, pkg/server/server.go, types.go.
 //
-//   init.yaml      Address, and Cluster with those to join; read at the first start, then removed
-//   update.yaml    Address, of a node that moves; then removed
+//   init.yaml      Address, and Cluster with the nodes to join; read at the first start, then removed
+//   update.yaml    the new Address of a node that moves; removed once applied
 //   info.yaml      ID, Address, Role of this node
-//   cluster.yaml   a list of the same three of every node
-//   tuning.yaml    what dqlite does with its log
+//   cluster.yaml   ID, Address, Role of every node
+//   tuning.yaml    settings for dqlite's log
 
 internal import Etcd
 
-/// What lies in a storage directory.
+/// The parsed YAML files of a k8s-dqlite storage directory.
 package struct StorageFolder: Equatable, Sendable {
-    /// A node, as info.yaml and cluster.yaml have it.
+    /// A node's entry in info.yaml or cluster.yaml.
     package struct Node: Equatable, Sendable {
         package var id: UInt64
         package var address: String
-        /// 0 votes, 1 stands by, 2 is a spare.
+        /// 0 is a voter, 1 a standby, 2 a spare.
         package var role: Int
 
         package init(id: UInt64, address: String, role: Int) {
             (self.id, self.address, self.role) = (id, address, role)
         }
 
-        /// The node as the files have it; all lines but the first are indented.
+        /// The node as YAML; all lines but the first are prefixed with `indent`.
         package func text(indent: String) -> String {
-            // To YAML the bracket of an IPv6 address begins a list.
+            // Unquoted, YAML would read the bracket of an IPv6 address as the start of a list.
             let value = address.hasPrefix("[") ? "'\(address)'" : address
             return "ID: \(id)\n\(indent)Address: \(value)\n\(indent)Role: \(role)\n"
         }
     }
 
-    /// The address of a node that begins; nil without init.yaml.
+    /// The address of a new node, from init.yaml; nil without that file.
     package private(set) var initialAddress: String?
-    /// Whom it joins; empty for nobody.
+    /// The addresses of the nodes to join, from init.yaml; empty to bootstrap.
     package private(set) var cluster: [String] = []
-    /// This node since it began.
+    /// This node's entry, from info.yaml; nil before its first start.
     package var info: Node?
-    /// All nodes, as far as this one knew.
+    /// The last known nodes of the cluster, from cluster.yaml.
     package var nodes: [Node] = []
-    /// Where the node moves to.
+    /// The node's new address, from update.yaml.
     private(set) var newAddress: String?
     /// The keys of tuning.yaml.
     private(set) var tuning: [String] = []
     /// Whether an earlier release wrote IPv6 addresses without quotes, which no other program can parse.
     package var hasUnquotedAddresses = false
 
-    /// An empty one.
     package init() {}
 
-    /// - Parameter read: returns the text of a file; nil if there is none.
+    /// - Parameter read: returns the text of a file; nil if the file does not exist.
     package init(
         _ directory: String, read: (String) throws(ConfigurationError) -> String?
     ) throws(ConfigurationError) {
@@ -114,7 +113,7 @@ package struct StorageFolder: Equatable, Sendable {
         }
     }
 
-    /// The text with quotes around each `[IPv6]:PORT` that ends a line, as a value or as an item of a list.
+    /// Adds quotes around each `[IPv6]:PORT` that ends a line as a mapping value or a list item.
     private static func quotingAddresses(_ text: String) -> String {
         text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             guard let start = line.firstIndex(of: "["),
@@ -125,7 +124,7 @@ package struct StorageFolder: Equatable, Sendable {
         }.joined(separator: "\n")
     }
 
-    /// Reads cluster.yaml; empty if it is none, for it is only a hint.
+    /// Parses cluster.yaml; invalid YAML gives an empty list, because the file is only a hint.
     package static func nodes(_ text: String) -> [Node] {
         let root: YAML?
         do throws(YAML.Problem) {
@@ -143,15 +142,15 @@ package struct StorageFolder: Equatable, Sendable {
         }
     }
 
-    /// Whether update.yaml counts: among several the others would go on calling the old address.
+    /// Whether update.yaml is applied; only for a single node, because peers would keep dialing the old address.
     package var changesAddress: Bool { newAddress != nil && nodes.count <= 1 }
 
-    /// Where the node is from now on; nil if no file says it.
+    /// The node's effective address; nil if no file has one.
     package var address: String? {
         changesAddress ? newAddress : info?.address ?? initialAddress
     }
 
-    /// What is to be said of files without effect.
+    /// Warnings about files that have no effect.
     var warnings: [String] {
         var warnings: [String] = []
         if newAddress != nil, !changesAddress {

@@ -1,26 +1,25 @@
-// YAML.swift: a text of YAML as values.
-// Belongs here: what is written. Never here: what it means (ConfigurationFile.swift, Rotation.swift).
-// Source: etcd 3.5.16, observed: the last of two equal keys counts, and only the first document is read.
+// YAML.swift: parses YAML text into a tree of values.
+// Belongs here: syntax. Never here: the meaning of values (ConfigurationFile.swift, Rotation.swift).
+// Source: etcd 3.5.16, observed: the last of duplicate keys wins, and only the first document is read.
 
 internal import CYAML
 
-/// A value of a YAML text.
 enum YAML {
     case word(String, isNull: Bool)
     case list([YAML])
-    /// Of equal keys the last.
+    /// For duplicate keys, only the last value is kept.
     case mapping([(key: YAML, value: YAML)])
 
-    /// Why a text is no YAML, or none that anybody writes.
+    /// A syntax error, or a violated limit such as the nesting depth.
     struct Problem: Error, CustomStringConvertible {
         let description: String
     }
 
-    /// The first document of a text; nil if there is nothing in it.
+    /// Parses the first document of a text; nil if there is none.
     ///
-    /// - Parameter isOnly: whether nothing may follow it.
+    /// - Parameter isOnly: whether a second document is an error.
     static func first(of text: String, isOnly: Bool = false) throws(Problem) -> YAML? {
-        // The parser points to itself.
+        // Allocated on the heap, because the parser holds pointers to itself.
         let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
         defer { parser.deallocate() }
         guard yaml_parser_initialize(parser) == 1 else {
@@ -40,44 +39,42 @@ enum YAML {
         return try result.get()
     }
 
-    /// The text of a word; nil for anything else.
+    /// The text of a scalar; nil for a list or a mapping.
     var text: String? {
         guard case .word(let text, _) = self else { return nil }
         return text
     }
 
-    /// The value of a mapping's key.
     subscript(key: String) -> YAML? {
         guard case .mapping(let members) = self else { return nil }
         return members.first { $0.key.text == key }?.value
     }
 }
 
-/// Makes values of what libyaml finds in a text.
+/// Builds values from libyaml's events.
 private struct YAMLReader {
-    /// What comes next in the text.
     private enum Event {
         case word(YAML, anchor: String?)
         case list(anchor: String?)
         case mapping(anchor: String?)
         case alias(String)
-        /// Of a list or a mapping.
+        /// The end of a list or a mapping.
         case end
-        /// Of the text, or what says nothing about a value.
+        /// A stream or document boundary; `isLast` marks the end of the stream.
         case other(isLast: Bool)
     }
 
-    /// A value, and how many levels of lists and mappings it has.
+    /// A value and its nesting depth.
     private typealias Tree = (value: YAML, height: Int)
 
     private let parser: UnsafeMutablePointer<yaml_parser_t>
-    /// The text, which outlives the reader.
+    /// The input, which outlives the reader.
     private let bytes: UnsafeBufferPointer<UInt8>
     private var anchors: [String: Tree] = [:]
-    /// Where the last event began, or where the fault is.
+    /// The position of the last event, or of the error.
     private var mark = yaml_mark_t()
 
-    /// libyaml's time for each word grows with the depth of brackets, and freeing a value recurses as deep.
+    /// Limits nesting, because libyaml's time per token grows with the depth, and freeing a value is recursive.
     private static let heightMax = 100
 
     init(parser: UnsafeMutablePointer<yaml_parser_t>, bytes: UnsafeBufferPointer<UInt8>) {
@@ -92,7 +89,7 @@ private struct YAMLReader {
                 continue
             }
             let value = try tree(event, depth: 0).value
-            // Its own end, and that of the text.
+            // Skip the end of the document; if it is the only one, the end of the stream follows.
             _ = try next()
             if isOnly, case .other(isLast: false) = try next() {
                 throw problem("unexpected second document")
@@ -182,7 +179,7 @@ private struct YAMLReader {
         anchor.map { String(cString: $0) }
     }
 
-    /// What libyaml has against the text.
+    /// Converts libyaml's error state into a `Problem`.
     private mutating func parserProblem() -> YAML.Problem {
         let parser = parser.pointee
         var text = parser.problem.map { String(cString: $0) } ?? "out of memory"
@@ -192,7 +189,7 @@ private struct YAMLReader {
             mark.line = before.count { $0 == 0x0A }
             mark.column = before.reversed().prefix { $0 != 0x0A }.count
         } else if let context = parser.context, parser.context_mark.line != mark.line {
-            // The fault is mostly there: a quote that nothing closes shows at the end of the text.
+            // The context's line is usually the cause: an unclosed quote is only detected at the end of the text.
             let line = parser.context_mark.line + 1
             text += " \(String(cString: context)), which begins in line \(line)"
         }

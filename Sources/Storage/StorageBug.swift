@@ -1,48 +1,46 @@
-// StorageBug.swift: mistakes in the store that the simulator plants, to see whether it finds them.
-// Belongs here: their names. Never here: what each does, which stands where it is planted.
-// Only simulation builds have any of it.
+// StorageBug.swift: planted storage bugs, which show that the simulator's checkers detect them; simulation builds only.
+// Belongs here: their names. Never here: their implementations, which are in the code that each bug affects.
 
 #if SIMULATION
-    /// A mistake in the store.
     package enum StorageBug: String, CaseIterable, Sendable {
         /// The log is written and never synced.
         case logNotSynced
         /// Pages are not compared with their checksums when they are read.
         case pageChecksumIgnored
-        /// Speculative pages stay when leadership is lost.
+        /// Uncommitted pages are kept when leadership is lost.
         case tipNotCut
-        /// A key that was deleted goes on counting its versions.
+        /// A key's version number is not reset when the key is deleted.
         case versionNotReset
         /// Each put gives the key a new create revision.
         case createRevisionMoves
-        /// A snapshot is installed without asking whether it fits.
+        /// A snapshot is installed without being verified against the local database.
         case snapshotNotProved
-        /// The log is let go beyond the checkpoint.
+        /// Log entries are released before a checkpoint covers them.
         case logReleasedEarly
-        /// The cache takes another page however many it has.
+        /// The page cache ignores its size limit.
         case cacheOvergrows
-        /// What changes in the last block of a page is left out of its entry.
+        /// Changes in the last block of a page are omitted from the log entry.
         case lastBlockNotLogged
-        /// A start waits for the next segment of the log, and fails without space for it.
+        /// Startup preallocates the next log segment, and so fails on a full disk.
         case startNeedsSpace
-        /// A backup has each page as it is when it is read.
+        /// A backup reads the latest version of each page instead of one pinned state.
         case backupNotPinned
-        /// A compaction passes over what the one before had yet to look at.
+        /// A compaction skips the revisions that the previous compaction had not yet processed.
         case compactionCutShort
-        /// A compaction removes the deletion that it was asked to keep up to (etcd-io/etcd#17780, #18089, #19179).
+        /// A compaction removes a tombstone at exactly the compaction revision (etcd-io/etcd#17780, #18089, #19179).
         case newestDeletionCompacted
-        /// A writer connection goes on after pages changed beneath it; `ServerBug.staleCache` keeps one.
+        /// A writer connection with a stale cache is not rejected; `ServerBug.staleCache` keeps such a connection open.
         case staleCache
-        /// Versions are let go that the committed state needs, once the tip has newer ones.
+        /// Page versions that the committed state needs are released once the tip has newer versions.
         case committedNotKept
         /// A compaction removes a base that a later version of the key needs.
         case compactionDropsSharedBase
-        /// A compaction leaves the bases of the changes that it removes.
+        /// A compaction leaks the bases of the key versions that it removes.
         case compactionKeepsBase
         /// Rewriting a value removes its base, although an older version needs it.
         case rewriteDropsSharedBase
 
-        // Set before a world begins, and read by its one thread.
+        // Set before a simulated world starts, and read only by that world's single thread.
         nonisolated(unsafe) package static var planted: StorageBug?
 
         var isPlanted: Bool { Self.planted == self }

@@ -1,10 +1,10 @@
-// StorageError+Description.swift: what each failure says to an operator.
-// Belongs here: words, with the file and the place. Never here: what to do about it (StorageError+Advice.swift).
+// StorageError+Description.swift: the operator-facing message for each storage error.
+// Belongs here: message texts, with file and offset. Never here: suggested remedies (StorageError+Advice.swift).
 
 import Glibc
 
 extension DiskError: CustomStringConvertible {
-    /// One sentence with the path.
+    /// A one-line message that includes the path.
     public var description: String {
         switch self {
         case .notFound(let path): "\(path): no such file or directory"
@@ -21,7 +21,7 @@ extension DiskError: CustomStringConvertible {
 }
 
 extension StorageError: CustomStringConvertible {
-    /// One sentence with the file and the place.
+    /// A message for the operator, with the file and offset where known.
     public var description: String {
         switch self {
         case .disk(let error): "\(error)"

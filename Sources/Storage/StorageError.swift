@@ -1,31 +1,29 @@
-// StorageError.swift: everything Storage can fail with, carrying what an operator needs.
+// StorageError.swift: all errors of the Storage module, with the details that an operator needs.
 // Belongs here: the cases. Never here: their texts on the wire (ErrorMap.swift).
 
 internal import Glibc
 
 /// A failure of the store.
-///
-/// Each case says how far the damage reaches.
 public enum StorageError: Error, Equatable, Sendable {
-    /// The disk refused; all that was acknowledged is durable.
+    /// A disk operation failed; all acknowledged writes are still durable.
     case disk(DiskError)
-    /// A file holds bytes that no crash can explain. Never served, never repaired by guessing.
+    /// A file is corrupt in a way that no crash can explain; its data is never served or repaired by guessing.
     case corrupt(file: String, offset: UInt64, reason: String)
     /// A page of the database failed its checksum; `page` counts from 1.
     case corruptPage(page: UInt32, reason: String)
-    /// The format is newer or foreign.
+    /// The file is in a newer or unknown format.
     case incompatible(file: String, found: String)
-    /// A store is being made in this directory, or the attempt to did not come to its end.
+    /// A store is being created in this directory, or its creation was interrupted.
     case unfinished(directory: String)
-    /// A store was to be made in a directory that holds something.
+    /// A store cannot be created because the directory is not empty.
     case occupied(directory: String)
-    /// A member's data directory and its log lie apart, and one is not there, or they are not of one member.
+    /// The member uses a separate log directory, and it or the data directory is missing or belongs to another member.
     case logDirectoryMismatch(reason: String)
-    /// Another member has a different entry where this one's is committed: one of the disks went back in time.
+    /// Another member has a different entry at a committed index, so one of the disks was restored to an earlier state.
     case logDivergence(index: UInt64, member: UInt64)
-    /// SQLite returned an error that is not the caller's; the transaction was rolled back.
+    /// SQLite returned an error that the request did not cause; the transaction was rolled back.
     case sqlite(code: Int32, message: String)
-    /// The work exceeds a limit, and would do so again.
+    /// The operation exceeds a size limit, and would exceed it again if retried unchanged.
     case tooLarge(what: String)
     /// A bounded queue or table has no free slot now.
     case queueFull(what: String)
@@ -33,10 +31,10 @@ public enum StorageError: Error, Equatable, Sendable {
     case recovering
     /// The cached copy of a page no longer matched its checksum and was dropped; the file's copy is read next time.
     case changedInMemory(page: UInt32)
-    /// Other work on the store conflicts with this, or has superseded it.
+    /// The operation conflicts with other work on the store, or was superseded by it.
     case busy(what: String)
 
-    /// Whether the same may succeed later: nothing is broken, there was only no room.
+    /// Whether the error comes from a limit or a temporary condition, and leaves the store intact.
     public var isTransient: Bool {
         switch self {
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy: true
@@ -47,8 +45,7 @@ public enum StorageError: Error, Equatable, Sendable {
         }
     }
 
-    /// The same for one that is not tried again, as of a sync: it must not look like a full disk,
-    /// which may be.
+    /// This error in a non-retryable form: a full disk, normally transient, becomes a failed sync.
     var asPermanent: StorageError {
         guard case .disk(.full(let path)) = self else { return self }
         return .disk(.failed(path: path, operation: "sync", code: ENOSPC))

@@ -1,27 +1,27 @@
-// ClientMemory.swift: the memory that all clients of a member share, and the order in which they are refused it.
-// Belongs here: the totals and the thresholds. Never here: its size (Member's MemoryBudget.swift), what a refusal does.
+// ClientMemory.swift: the memory pool that all clients of a member share, and its admission thresholds.
+// Belongs here: totals and thresholds. Never here: the pool's size (MemoryBudget.swift), handling refusals.
 // Source: Memory.md, "When memory runs short".
 //
 //   0 % ------ 60 %: slow clients are canceled ------ 80 %: large messages wait or are refused ------ 100 %: small ones
 
 internal import Synchronization
 
-/// Counts what clients hold on all event loops; thread-safe.
+/// Accounts for the memory held for clients across all event loops; thread-safe.
 package final class ClientMemory: Sendable {
-    /// A message up to this size is small.
+    /// The maximum size of a small message, which is admitted at higher usage than a large one.
     package static let smallBytesMax = 16 << 10
     /// A message up to this size is covered by the charge for its call, and never refused.
     package static let tinyBytesMax = 1 << 10
 
     package let capacity: Int
     private let used = Atomic<Int>(0)
-    /// The part of `used` that clients may hold for as long as they like.
+    /// The part of `used` whose lifetime clients control: connections, streams and watches.
     private let longLived = Atomic<Int>(0)
     private let largeLimit: Atomic<Int>
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: @Sendable (MemoryShortage, _ client: String) -> Void
 
-    /// - Parameter report: called on any thread for everything that is canceled, refused or queued.
+    /// - Parameter report: called on any thread when a shortage cancels, refuses or queues a client's work.
     package init(
         capacity: Int = 1 << 40,
         report: @escaping @Sendable (MemoryShortage, _ client: String) -> Void = { _, _ in }
@@ -30,7 +30,6 @@ package final class ClientMemory: Sendable {
         largeLimit = Atomic(capacity / 100 * 80)
     }
 
-    /// The bytes that are charged.
     package var usedBytes: Int { used.load(ordering: .relaxed) }
     var longLivedBytes: Int { longLived.load(ordering: .relaxed) }
     var largeBytesMax: Int { largeLimit.load(ordering: .relaxed) }
@@ -40,11 +39,11 @@ package final class ClientMemory: Sendable {
         if longLivedBytes != 0 { longLived.wrappingAdd(longLivedBytes, ordering: .relaxed) }
     }
 
-    /// Lowers the threshold for large messages while the process is closer to its limit than the charges explain.
+    /// Lowers the threshold for large messages when the process has less free memory than the accounting suggests.
     ///
-    /// - Parameter freeBytes: what the process may still allocate; it may be negative.
+    /// - Parameter freeBytes: the bytes that the process may still allocate; may be negative.
     package func update(freeBytes: Int) {
-        // One large message always fits, or a limit that is too small would refuse them permanently.
+        // Keep space for one large message, or a very small limit would refuse large messages permanently.
         let minimum = longLivedBytes + capacity / 4
         largeLimit.store(
             min(capacity / 100 * 80, max(usedBytes + freeBytes, minimum)), ordering: .relaxed)
@@ -56,13 +55,12 @@ package final class ClientMemory: Sendable {
         report(shortage, client)
     }
 
-    /// How often a shortage has occurred.
     package func count(of shortage: MemoryShortage) -> Int {
         shortages.withLock { $0[shortage.rawValue] }
     }
 }
 
-/// Why something was canceled, refused or queued.
+/// The ways in which a memory shortage can affect a client.
 package enum MemoryShortage: Int, CaseIterable, Sendable {
     case slowClient, oldState, responseQueued, responseDropped, requestRefused, tooLarge
     case idleConnection, connectionRefused, streamRefused, watchRefused, snapshotRefused,
@@ -74,12 +72,12 @@ package final class MemoryCharge {
     private let memory: ClientMemory
     private let isLongLived: Bool
 
-    /// The charged size, which its owner changes as it grows or shrinks.
+    /// The charged size, which the owner updates as its allocation grows or shrinks.
     package var bytes = 0 {
         didSet { memory.add(bytes - oldValue, longLived: isLongLived ? bytes - oldValue : 0) }
     }
 
-    /// - Parameter isLongLived: whether the client decides how long it is held.
+    /// - Parameter isLongLived: whether the client controls how long the memory is held.
     package init(_ bytes: Int, to memory: ClientMemory, isLongLived: Bool = false) {
         (self.memory, self.isLongLived, self.bytes) = (memory, isLongLived, bytes)
         memory.add(bytes, longLived: isLongLived ? bytes : 0)

@@ -1,8 +1,8 @@
-// MemoryAccount.swift: one event loop's charges to the memory of clients, and its decisions on further ones.
-// Belongs here: which threshold applies to what. Never here: the totals (ClientMemory.swift).
+// MemoryAccount.swift: one event loop's accounting and admission control for client memory.
+// Belongs here: the threshold for each kind of allocation. Never here: the totals (ClientMemory.swift).
 // Small charges are summed locally, so that a request causes no write to memory that other threads read.
 
-/// Confined to its event loop.
+/// An event loop's view of `ClientMemory`; confined to that loop.
 package final class MemoryAccount {
     package let memory: ClientMemory
     private var pending = 0
@@ -22,7 +22,7 @@ package final class MemoryAccount {
         if abs(pending) > pendingMax { flush() }
     }
 
-    /// The same for a connection, a stream or a watch, whose client decides how long it lasts.
+    /// Charges or releases bytes for a connection, stream or watch, whose lifetime the client controls.
     package func chargeLongLived(_ bytes: Int) {
         pendingLongLived += bytes
         pending += bytes
@@ -43,33 +43,31 @@ package final class MemoryAccount {
     /// Whether clients that hold memory without making progress have to be canceled.
     package var isUnderPressure: Bool { usedBytes > memory.largeBytesMax - memory.capacity / 5 }
 
-    /// Whether there is memory for large messages, of which so many bytes are not charged yet.
+    /// Whether `bytes` more still fit under the threshold for large messages.
     package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= memory.largeBytesMax }
 
     /// Whether a response to a read, or watch events, of this size may be produced now.
     ///
-    /// One that exceeds the limits of today's requests counts as a fifth of the memory, or it would wait forever.
+    /// An oversized response counts as at most a fifth of the capacity; otherwise it could wait forever.
     ///
-    /// - Parameter charged: what its caller has charged for it already.
+    /// - Parameter charged: the bytes that the caller has already charged for the response.
     package func admits(response bytes: Int, charged: Int = 0) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
         return admitsLarge(min(bytes, memory.capacity / 5) - charged)
     }
 
-    /// What a call that is already under way may use beyond the bound for large messages.
+    /// The bytes that calls in progress may use beyond the threshold for large messages.
     private var reserveBytes: Int { memory.capacity / 20 }
 
     /// Whether the next part of a list may be read.
     ///
-    /// A list holds memory while it waits for more, so lists could wait for each other. One whose client has read
-    /// everything may therefore use a reserve.
+    /// Lists hold memory while waiting for more, so they could deadlock. A list whose client has read all earlier parts
+    /// may therefore use the reserve.
     package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
         admits(response: bytes) || admitsLarge(bytes - (isDrained ? reserveBytes : 0))
     }
 
-    /// Whether the response to a write may be sent.
-    ///
-    /// It cannot be produced again, so it goes before those of reads.
+    /// Whether the response to a write may be sent; it cannot be regenerated, so it has priority over read responses.
     package func admits(result bytes: Int) -> Bool {
         bytes <= ClientMemory.tinyBytesMax || fits(bytes, percent: 95)
     }
@@ -82,32 +80,28 @@ package final class MemoryAccount {
             ? admitsLarge(bytes) : fits(bytes, percent: 100)
     }
 
-    /// Whether a request may continue to arrive, of which so many bytes are charged.
+    /// Whether a partially received request, with `bytes` charged so far, may continue to arrive.
     package func admits(incomplete bytes: Int) -> Bool {
         bytes <= ClientMemory.tinyBytesMax
             || admits(request: 0, isLightlyLoaded: bytes <= ClientMemory.smallBytesMax)
     }
 
-    /// Whether a paused stream may keep so many charged bytes; those of keepalives go after large requests.
+    /// Whether a paused stream may keep `bytes` buffered; the reserve lets keepalive streams outlast large requests.
     ///
-    /// - Parameter connectionBytes: what all streams of its connection keep.
+    /// - Parameter connectionBytes: the bytes buffered by all streams of the connection.
     package func admits(paused bytes: Int, of connectionBytes: Int) -> Bool {
         bytes <= ClientMemory.tinyBytesMax || admits(incomplete: connectionBytes)
             || admitsLarge(-reserveBytes)
     }
 
-    /// Whether something lasting may be added.
+    /// Whether a long-lived allocation, such as a stream or watch, may be added; part of the pool is kept for messages.
     ///
-    /// Those leave a part of the memory free, which messages always get.
-    ///
-    /// - Parameter isLightlyLoaded: whether its client has few such things, so that it may use a reserve.
+    /// - Parameter isLightlyLoaded: whether the client has few long-lived allocations, and so may use a reserve.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
         memory.longLivedBytes + pendingLongLived + bytes <= memory.capacity / 100 * (isLightlyLoaded ? 55 : 45)
     }
 
-    /// Whether a connection may be added.
-    ///
-    /// Connections leave a reserve for the streams of those that are open.
+    /// Whether a new connection may be accepted, leaving a reserve for the streams of existing connections.
     package func admits(connection bytes: Int) -> Bool {
         admits(longLived: bytes + memory.capacity / 20, isLightlyLoaded: true)
     }

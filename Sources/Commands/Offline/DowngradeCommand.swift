@@ -1,5 +1,5 @@
 // DowngradeCommand.swift: returns a stopped member's data directory to the layout that older releases read.
-// Belongs here: what is checked and said. Never here: moving files (LayoutMove.swift).
+// Belongs here: checks and messages. Never here: moving files (LayoutMove.swift).
 
 internal import Offline
 internal import Settings
@@ -23,7 +23,7 @@ enum DowngradeCommand {
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let layout = try DataLayout(DefaultDataDirectory.path(try flags.configuration()))
         let root = layout.root
-        // A move to a volume of its own can only be finished, not undone.
+        // An interrupted move to a separate volume can only be finished, not undone.
         let canResume = layout.marker == .moving(mountedIn: nil)
         if !canResume { try layout.checkConsistent() }
         guard !layout.hasOldStore else {
@@ -56,7 +56,7 @@ enum DowngradeCommand {
         Console.printLine("\(root) has layout 1 now: start the older release with its usual flags")
     }
 
-    /// The older release would refuse such a store too, but without saying what to do.
+    /// Rejects a store in a newer format; the older release would reject it too, but without naming the remedy.
     private static func refuseNewerFormat(in layout: DataLayout) throws(CommandError) {
         let state = try withStorageErrors(in: layout.root) { () throws(StorageError) in
             try PageStore.storedState(disk: PosixDisk(), directory: layout.newFolder)

@@ -1,4 +1,4 @@
-// ExportCommand.swift: the way back to etcd: a snapshot file that etcdutl restores.
+// ExportCommand.swift: writes a snapshot file that etcdutl can restore, for a rollback to etcd.
 // Belongs here: finding the store. Never here: etcd's records (EtcdExporter.swift).
 
 internal import Bolt
@@ -97,7 +97,7 @@ enum ExportCommand {
         try output.write(image.connection, from: source)
     }
 
-    /// Passes everything that a stopped member has to `body`.
+    /// Calls `body` with a stopped member's database, including its uncommitted entries.
     private static func withMember(
         in source: String, _ body: (Connection) throws(CommandError) -> Void
     ) throws(CommandError) {
@@ -111,11 +111,11 @@ enum ExportCommand {
         try warnIfMultiMember(store, at: source)
     }
 
-    /// Exports the keys of k8s-dqlite or kine, by way of the tables that an import makes.
+    /// Exports k8s-dqlite or kine data by importing it into scratch tables first.
     private static func export(
         _ source: KineSource, _ options: KineOptions, to target: String
     ) throws(CommandError) {
-        // A name that is taken is told before the work, not after it.
+        // Open the output first, so that an existing file is reported before the slow import.
         let output = options.isDryRun ? nil : try OutputFile(target, disk: PosixDisk())
         let copied = try options.copy(source) { () throws(CommandError) in
             try ScratchTables(for: source.path, beside: target)
@@ -131,7 +131,7 @@ enum ExportCommand {
         Console.printLine(KineNextSteps(server: .etcd(target), source: source).text)
     }
 
-    /// A snapshot that is etcd's already stays as it is, once all of it was looked at.
+    /// Verifies a snapshot that is already in etcd's format and copies it unchanged.
     private static func copy(_ snapshot: SnapshotFile, to target: String) throws(CommandError) {
         _ = try EtcdStore(snapshot.file).verify(isQuiet: false)
         let output = try OutputFile(target, disk: PosixDisk())
@@ -146,7 +146,7 @@ enum ExportCommand {
             "wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
     }
 
-    /// Says what a member of several can't know: whether the others went on without it.
+    /// Warns that the other members of the cluster may have acknowledged later writes.
     private static func warnIfMultiMember(
         _ store: StoppedStore, at path: String
     ) throws(CommandError) {
@@ -201,7 +201,7 @@ enum ExportCommand {
         if let note { Console.warn("martlet: \(note)") }
     }
 
-    /// What etcd has to be told to write into a database of some size; nil if it does so by default.
+    /// Returns a warning if the database exceeds etcd's default quota; otherwise nil.
     static func quotaWarning(byteCount: UInt64) -> String? {
         guard byteCount >= etcdQuotaBytes else { return nil }
         return "etcd refuses writes to a database of 2 GiB or more: start its members with "

@@ -1,4 +1,4 @@
-// ImportCommand.swift: a store from what an etcd server left: a snapshot, or its data directory.
+// ImportCommand.swift: creates a store from an etcd snapshot or data directory.
 // Belongs here: finding the database and its log. Never here: reading either (Migration/), other stores (Kine/).
 // Source: etcd's data directory: member/snap/db, member/wal/*.wal.
 
@@ -31,7 +31,7 @@ enum ImportCommand {
             shared: CommandSpec.clusterFlags),
         run: run)
 
-    /// Import and export have it.
+    /// Shared by import and export.
     static let logFolder = CommandFlag(
         "source-wal-dir", default: "", "etcd's WAL directory, if it is not member/wal.")
 
@@ -52,7 +52,7 @@ enum ImportCommand {
         try options.rejectIfSet()
         guard isDirectory else {
             let snapshot = try SnapshotFile(path: source)
-            // A database of etcd that was copied has none.
+            // A plain copy of etcd's db file has no checksum.
             let mayLackChecksum = snapshot.kind == .etcd && snapshot.checksum == nil
             let skipsCheck = try flags.boolean("skip-hash-check")
             if !mayLackChecksum, !skipsCheck { try snapshot.checkIntegrity(isQuiet: false) }
@@ -73,7 +73,7 @@ enum ImportCommand {
         if let note = v2Outcome.note { Console.warn("martlet: \(note)") }
     }
 
-    /// - Parameter hasBump: whether the command line says how far the revision is to be raised.
+    /// - Parameter hasBump: whether --bump-revision was given, which overrides the automatic bump.
     private static func make(
         _ plan: StorePlan, of source: KineSource, _ options: KineOptions, hasBump: Bool
     ) throws(CommandError) {

@@ -1,22 +1,21 @@
-// KineNextSteps.swift: what somebody does next who has taken keys out of k8s-dqlite or kine.
-// Belongs here: advice for each product, the way back. Never here: what was taken (KineOptions.swift).
+// KineNextSteps.swift: instructions printed after an import or export from k8s-dqlite or kine.
+// Belongs here: the steps for each product, rollback. Never here: copying the data (KineOptions.swift).
 // Source: how MicroK8s joins a node, the snap k8s' argument files, k3s' manual on datastores.
 
 internal import Offline
 
-/// How the old cluster comes to use its new store.
+/// Instructions for switching the Kubernetes cluster to its new datastore.
 struct KineNextSteps {
-    /// Who serves the keys from now on.
+    /// The server that replaces the old datastore.
     enum Server {
         case martlet
-        /// The snapshot that it is made of.
+        /// etcd, restored from the snapshot at this path.
         case etcd(String)
     }
 
     let server: Server
     let source: KineSource
 
-    /// The lines that follow on a command's result.
     var text: String {
         let (start, command) = firstStep
         let steps = source.summary.isK3s ? Self.k3sSteps : Self.snapSteps

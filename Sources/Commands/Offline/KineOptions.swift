@@ -1,18 +1,17 @@
-// KineOptions.swift: what "martlet import" and "martlet export" are asked for with data of k8s-dqlite and kine.
-// Belongs here: flags, when a damaged source is refused. Never here: reading (KineSource.swift), tables
-// (KineImporter.swift), advice (KineNextSteps.swift).
+// KineOptions.swift: the options of "martlet import" and "martlet export" for k8s-dqlite and kine sources.
+// Belongs here: flags, rejecting a corrupt source. Never here: reading (KineSource.swift), tables (KineImporter.swift),
+// instructions (KineNextSteps.swift).
 
 internal import Offline
 internal import Settings
 internal import Storage
 
-/// The choices that only these sources know.
 struct KineOptions {
     private let flags: CommandFlags
     let isDryRun: Bool
     private let keepsHistory: Bool
     private let acceptsLoss: Bool
-    /// As of which revision the keys are taken; nil for the last.
+    /// The revision at which to import the keys; nil for the latest.
     private let revision: Int64?
 
     static let flags = [
@@ -44,9 +43,9 @@ struct KineOptions {
             ? nil : try flags.integer("at-revision", in: 1...KineSource.revisionMax)
     }
 
-    /// Opens what the command line names; nil if that is neither of k8s-dqlite nor of kine.
+    /// Opens the source named on the command line; nil if it is not k8s-dqlite or kine data.
     ///
-    /// - Parameter siblingPath: beside which a database lies while it is read, if it has to be unpacked.
+    /// - Parameter siblingPath: any scratch database is created next to this path.
     func open(beside siblingPath: String) throws(CommandError) -> KineSource? {
         let disk = PosixDisk()
         for path in flags.files where InputFile.isFile("\(path)/\(K8sDqliteSettings.migratedName)")
@@ -58,7 +57,7 @@ struct KineOptions {
                 For the old data, use a copy of the directory without the file \(K8sDqliteSettings.migratedName)
                 """)
         }
-        // A directory is told at once, a database only by reading it.
+        // A directory is recognized from its file names, so this flag can be rejected before the slow read.
         if try KineSource.isDirectory(flags.files[0], disk: disk) {
             try flags.refuse(
                 ["source-wal-dir"],
@@ -80,9 +79,9 @@ struct KineOptions {
         return source
     }
 
-    /// Ends the command if it was asked for something that other sources don't have.
+    /// Throws if these options, or several sources, were given for data that is not from k8s-dqlite or kine.
     func rejectIfSet() throws(CommandError) {
-        // A name that was mistyped is no source of another kind.
+        // Report a mistyped path as missing, not as a source of another kind.
         for path in flags.files where !InputFile.isDirectory(path) { _ = try InputFile(path) }
         let source = flags.files[0]
         guard flags.files.count == 1 else {
@@ -94,18 +93,17 @@ struct KineOptions {
             Self.flags.map(\.name), "applies only to k8s-dqlite and kine data, not to \(source)")
     }
 
-    /// Tables with all that was asked for.
     struct Copy<Tables: TableTarget> {
         let tables: Tables
-        /// Numbers that tell what is in them.
+        /// Values that identify the tables' content.
         let fingerprint: [UInt64]
-        /// What has to be added to the revision: clients have seen some that are lost, or that an archive never had.
+        /// The revision bump needed if clients may have seen revisions that the copy lacks; otherwise nil.
         let bump: RevisionBump?
     }
 
-    /// Copies the keys of a source, or only says what there is: then the result is nil.
+    /// Copies a source's keys; in a dry run, prints a summary instead and returns nil.
     ///
-    /// - Parameter begin: makes the tables, once it is clear that they are wanted.
+    /// - Parameter begin: creates the tables; called only after the source has passed its checks.
     func copy<Tables: TableTarget>(
         _ source: KineSource, into begin: () throws(CommandError) -> Tables
     ) throws(CommandError) -> Copy<Tables>? {

@@ -1,9 +1,9 @@
-// ArchiveMessages.swift: the messages of /martletpb.History/Archive, and what members tell each other of the archive.
-// Belongs here: fields and their numbers. Never here: what follows from them (Member/Archive).
+// ArchiveMessages.swift: the messages of /martletpb.History/Archive, and the archive status that members exchange.
+// Belongs here: fields and their numbers. Never here: handling the messages (Member/Archive).
 
 /// Reads or changes the cluster's record of its archive.
 ///
-/// It has no field 1, so that an older leader takes it for the revocation of lease 0, and refuses it.
+/// Field 1 is unused, so an older leader decodes the request as a revocation of lease 0 and refuses it.
 package struct ArchiveRequest: FieldMessage, Hashable {
     package struct Action: OpenEnum {
         package let rawValue: Int32
@@ -11,25 +11,25 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         package init(rawValue: Int32) { self.rawValue = rawValue }
 
         package static let read = Action(rawValue: 0)
-        /// Records the place and the chain that the leader writes; without them, that members write their own.
+        /// Records the location and chain that the leader writes to; if both are empty, members write their own chains.
         package static let register = Action(rawValue: 1)
         /// Makes a change that has no revision, for `martlet backup check`.
         package static let check = Action(rawValue: 2)
         package static let requestBase = Action(rawValue: 3)
-        /// Forgets all that was registered.
+        /// Clears the registration.
         package static let disable = Action(rawValue: 4)
-        /// Does nothing, but makes the leader judge its clock.
+        /// A no-op request that makes an idle leader check its wall clock for jumps.
         package static let checkClock = Action(rawValue: 5)
         package static let recordRollback = Action(rawValue: 6)
 
-        /// Whether only members send it, so that no user is checked.
+        /// Whether only members send this action, in which case user authorization is skipped.
         package var isInternal: Bool { [.register, .checkClock, .recordRollback].contains(self) }
     }
 
     package var action = Action.read
     package var location = ""
     package var chain = ""
-    /// For `recordRollback`.
+    /// The time of the rollback, for `recordRollback`.
     package var rollbackSecond: Int64 = 0
 
     package init(_ action: Action, location: String = "", chain: String = "") {
@@ -47,21 +47,21 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     }
 }
 
-/// What the cluster stores of its archive; also the response to an `ArchiveRequest`.
+/// The replicated record of the cluster's archive; also the response to an `ArchiveRequest`.
 package struct ArchiveRecord: FieldMessage, Hashable {
     /// The timeline that the other fields belong to.
     package var timeline: UInt64 = 0
-    /// The directory or bucket that the leaders write; empty if they are not expected to.
+    /// The directory or bucket that leaders write to; empty if leaders do not write the archive.
     package var location = ""
     package var chain = ""
     /// How many checks and bases operators have requested.
     package var checks: UInt64 = 0
     package var baseRequests: UInt64 = 0
-    /// The log entry of the last change to this record.
+    /// The log index of the last change to this record.
     package var index: UInt64 = 0
     /// When the archive was last found to have changes that the cluster lacks; 0 for never.
     package var rollbackSecond: Int64 = 0
-    /// Whether a member has written a chain of its own, so that at least one is expected to.
+    /// Whether any member has written its own chain; from then on, at least one member is expected to.
     package var hasMemberChains = false
 
     package static var empty: Self { Self() }
@@ -79,9 +79,9 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     }
 }
 
-/// How far the archive is, as one member knows it; never stored, because storing it would be a change to archive.
+/// One member's view of the archive's progress; never stored, because each update would itself need archiving.
 package struct ArchiveProgress: FieldMessage, Hashable {
-    /// The member that writes the chain; 0 if none is known to.
+    /// The member that writes the chain; 0 if unknown.
     package var writer: UInt64 = 0
     package var chain = ""
     /// The newest state that can be restored; the hash is 0 if there is none.
@@ -90,9 +90,9 @@ package struct ArchiveProgress: FieldMessage, Hashable {
     package var index: UInt64 = 0
     /// The time since the archive last had all committed changes.
     package var lagMilliseconds: UInt64 = 0
-    /// How many of the record's `baseRequests` the newest base has served.
+    /// The value of `ArchiveRecord.baseRequests` that the newest base satisfies.
     package var baseRequests: UInt64 = 0
-    /// Whether the place has another chain that a restore cannot tell from this cluster's.
+    /// Whether the location holds another chain that a restore cannot distinguish from this cluster's.
     package var hasConflict = false
     /// The writer's recovery point objective; 0 if no writer has reported one.
     package var rpoMilliseconds: UInt64 = 0

@@ -1,33 +1,27 @@
 // AuthRequests.swift: the requests of the Auth service.
-// Belongs here: fields and their numbers. Never here: what they do (Executor+Auth), passwords (Member/Auth).
+// Belongs here: fields and their numbers. Never here: execution (Executor+Auth.swift), passwords (Member/Auth).
 // Source: etcd rpc.proto and auth.proto.
 
-/// Switches checking on (etcd rpc.proto, AuthEnableRequest).
 package struct AuthEnableRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Switches checking off (etcd rpc.proto, AuthDisableRequest).
 package struct AuthDisableRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Asks whether checking is on (etcd rpc.proto, AuthStatusRequest).
 package struct AuthStatusRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Lists the users (etcd rpc.proto, AuthUserListRequest).
 package struct AuthUserListRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Lists the roles (etcd rpc.proto, AuthRoleListRequest).
 package struct AuthRoleListRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Logs in (etcd rpc.proto, AuthenticateRequest).
 package struct AuthenticateRequest: FieldMessage, Hashable {
     package var name = ""
     package var password = ""
@@ -41,7 +35,6 @@ package struct AuthenticateRequest: FieldMessage, Hashable {
     }
 }
 
-/// How a user is added (etcd auth.proto, UserAddOptions).
 package struct UserAddOptions: FieldMessage, Hashable {
     package var noPassword = false
 
@@ -53,13 +46,12 @@ package struct UserAddOptions: FieldMessage, Hashable {
     }
 }
 
-/// Adds a user (etcd rpc.proto, AuthUserAddRequest).
 package struct AuthUserAddRequest: FieldMessage, Hashable {
     package var name = ""
-    /// Empty once it is hashed: it goes no further than the member that was asked.
+    /// Cleared after hashing, so the plaintext never leaves the member that received the request.
     package var password = ""
     package var options = UserAddOptions()
-    /// The hash as base64 of bcrypt's text.
+    /// The bcrypt hash string, in base64.
     package var hashedPassword = ""
 
     package static var empty: Self { Self() }
@@ -73,12 +65,11 @@ package struct AuthUserAddRequest: FieldMessage, Hashable {
     }
 }
 
-/// Changes a user's password (etcd rpc.proto, AuthUserChangePasswordRequest).
 package struct AuthUserChangePasswordRequest: FieldMessage, Hashable {
     package var name = ""
-    /// Empty once it is hashed.
+    /// Cleared after hashing.
     package var password = ""
-    /// The hash as base64 of bcrypt's text.
+    /// The bcrypt hash string, in base64.
     package var hashedPassword = ""
 
     package static var empty: Self { Self() }
@@ -91,8 +82,7 @@ package struct AuthUserChangePasswordRequest: FieldMessage, Hashable {
     }
 }
 
-/// A request that names one user or role: AuthUserGetRequest, AuthUserDeleteRequest, AuthRoleAddRequest,
-/// AuthRoleGetRequest and AuthRoleDeleteRequest of etcd's rpc.proto are all one string under number 1.
+/// The shared form of etcd's AuthUserGet, AuthUserDelete, AuthRoleAdd, AuthRoleGet and AuthRoleDelete requests.
 package struct AuthNameRequest: FieldMessage, Hashable {
     package var name = ""
 
@@ -104,8 +94,7 @@ package struct AuthNameRequest: FieldMessage, Hashable {
     }
 }
 
-/// A request that names a user and a role: AuthUserGrantRoleRequest and AuthUserRevokeRoleRequest of etcd's
-/// rpc.proto.
+/// The shared form of etcd's AuthUserGrantRoleRequest and AuthUserRevokeRoleRequest.
 package struct AuthUserRoleRequest: FieldMessage, Hashable {
     package var user = ""
     package var role = ""
@@ -119,9 +108,9 @@ package struct AuthUserRoleRequest: FieldMessage, Hashable {
     }
 }
 
-/// What may be done with a range of keys (etcd auth.proto, Permission).
+/// A permission on a key range (etcd auth.proto, Permission).
 package struct WirePermission: FieldMessage, Hashable {
-    /// What may be done; a number this version does not know is kept.
+    /// The permission type (read, write or both); unknown values are preserved.
     package var kind: Int32 = 0
     package var key = Bytes()
     package var rangeEnd = Bytes()
@@ -136,7 +125,6 @@ package struct WirePermission: FieldMessage, Hashable {
     }
 }
 
-/// Gives a role a permission (etcd rpc.proto, AuthRoleGrantPermissionRequest).
 package struct AuthRoleGrantPermissionRequest: FieldMessage, Hashable {
     package var role = ""
     /// Nil if the client sent none (A11).
@@ -151,7 +139,6 @@ package struct AuthRoleGrantPermissionRequest: FieldMessage, Hashable {
     }
 }
 
-/// Takes a permission from a role (etcd rpc.proto, AuthRoleRevokePermissionRequest).
 package struct AuthRoleRevokePermissionRequest: FieldMessage, Hashable {
     package var role = ""
     package var key = Bytes()
@@ -167,12 +154,12 @@ package struct AuthRoleRevokePermissionRequest: FieldMessage, Hashable {
     }
 }
 
-/// A login whose password a member has found to be right; members send it, not clients.
+/// A login whose password a member has verified; sent only by members.
 package struct LoginRequest: FieldMessage, Hashable {
     package var name = ""
-    /// The stored hash that the password was held against: the login is void if it is another by now.
+    /// The stored hash against which the password was verified; the login fails if that hash has changed since.
     package var hash = Bytes()
-    /// SHA-256 of the token's secret part, which itself stays with the member that was asked.
+    /// The SHA-256 of the token's secret part; the secret itself is not sent to other members.
     package var digest = Bytes()
 
     package static var empty: Self { Self() }
@@ -185,7 +172,7 @@ package struct LoginRequest: FieldMessage, Hashable {
     }
 }
 
-/// Tells the leader that a token was used; members send it, not clients.
+/// Notifies the leader that a token was used; sent only by members.
 package struct LoginUsedRequest: FieldMessage, Hashable {
     /// SHA-256 of the token's secret part.
     package var digest = Bytes()

@@ -1,9 +1,8 @@
-// AuthResponses.swift: the answers of the Auth service; those that are a header alone are not among them.
-// Belongs here: fields and their order. Never here: who may see them.
+// AuthResponses.swift: the responses of the Auth service, except those that have only a header.
+// Belongs here: fields and their order. Never here: authorization.
 // Source: etcd rpc.proto and auth.proto.
 
 extension ProtoWriter {
-    /// A whole AuthStatusResponse.
     package mutating func authStatusResponse(
         _ header: ResponseHeader, isEnabled: Bool, revision: UInt64
     ) {
@@ -12,19 +11,17 @@ extension ProtoWriter {
         uint64(3, revision)
     }
 
-    /// A whole AuthenticateResponse.
     package mutating func authenticateResponse(_ header: ResponseHeader, token: String) {
         self.header(header)
         string(2, token)
     }
 
-    /// A whole answer that lists names: AuthUserGetResponse, AuthUserListResponse, AuthRoleListResponse.
+    /// Encodes an AuthUserGetResponse, AuthUserListResponse or AuthRoleListResponse.
     package mutating func authNamesResponse(_ header: ResponseHeader, names: [[UInt8]]) {
         self.header(header)
         for name in names { bytes(2, Bytes(name), keepsDefault: true) }
     }
 
-    /// A whole AuthRoleGetResponse.
     package mutating func authRoleGetResponse(
         _ header: ResponseHeader, permissions: [WirePermission]
     ) {
@@ -33,10 +30,10 @@ extension ProtoWriter {
     }
 }
 
-/// What a member reads of the answer to a `LoginRequest`: an AuthenticateResponse whose token lacks its secret.
+/// The response to a `LoginRequest`: an AuthenticateResponse whose token lacks the secret part.
 package struct LoginResponse: WireDecodable, Hashable {
     package var header = ResponseHeader.empty
-    /// The part of the token that is no secret: the log index of the login.
+    /// The public part of the token, which is the log index of the login.
     package var index = ""
 
     package static var empty: Self { Self() }

@@ -3,31 +3,30 @@
 
 /// Identifies the member at a peer URL, and carries the challenge for authenticating to it.
 package struct ParticipantResponse: FieldMessage, Hashable {
-    /// How far a member has come.
     package struct State: OpenEnum {
         package let rawValue: Int32
 
         package init(rawValue: Int32) { self.rawValue = rawValue }
 
-        /// It has nothing, and waits to be told of a cluster.
+        /// The member has no data, and waits to bootstrap or join a cluster.
         package static let waiting = State(rawValue: 1)
-        /// It has nothing any more: it can only join.
+        /// The member lost its data, so it may join a cluster but not bootstrap one.
         package static let lost = State(rawValue: 2)
-        /// It founds a cluster, which may not be there yet.
+        /// The member is bootstrapping a cluster that may not exist yet.
         package static let bootstrapping = State(rawValue: 3)
-        /// It has a cluster's data.
+        /// The member has a cluster's data.
         package static let running = State(rawValue: 4)
     }
 
     package var state = State(rawValue: 0)
     package var name = ""
     package var peerURLs: [String] = []
-    /// Drawn anew by each process that waits: what is meant for an earlier one does not reach a later one.
+    /// A random ID of the waiting process, so that a request for an earlier process is not accepted after a restart.
     package var sessionID: UInt64 = 0
-    /// The cluster that it founds or has.
+    /// The cluster that the member is bootstrapping or belongs to.
     package var clusterID: UInt64 = 0
     package var challenge = Bytes()
-    /// Whether it has a cluster's data and knows no leader; older releases never say so.
+    /// Whether the member has a cluster's data but knows no leader; older releases never set this.
     package var hasNoLeader = false
 
     package static var empty: Self { Self() }
@@ -47,9 +46,9 @@ package struct ParticipantResponse: FieldMessage, Hashable {
 /// A request with proof that its sender is authorized.
 package struct AuthenticatedRequest: FieldMessage, Hashable {
     package var content = Bytes()
-    /// What the asked member gave out.
+    /// The challenge that the recipient issued.
     package var challenge = Bytes()
-    /// Empty where a certificate is proof enough.
+    /// Empty if the sender's certificate is sufficient proof.
     package var proof = Bytes()
 
     package static var empty: Self { Self() }
@@ -64,7 +63,7 @@ package struct AuthenticatedRequest: FieldMessage, Hashable {
 
 /// Asks a waiting member to bootstrap a cluster with others.
 package struct BootstrapProposal: FieldMessage, Hashable {
-    /// The seat that is meant.
+    /// The recipient's `ParticipantResponse.sessionID`.
     package var sessionID: UInt64 = 0
     /// All initial members, with names and peer URLs.
     package var members: [WireMember] = []
@@ -78,9 +77,8 @@ package struct BootstrapProposal: FieldMessage, Hashable {
     }
 }
 
-/// The result of a bootstrap request.
 package struct BootstrapProposalResponse: FieldMessage, Hashable {
-    /// Why it was refused; empty if it was not, and is on the disk.
+    /// The reason for refusal; empty if the request was accepted and persisted.
     package var refusal = ""
 
     package static var empty: Self { Self() }
@@ -93,17 +91,17 @@ package struct BootstrapProposalResponse: FieldMessage, Hashable {
 
 /// Sets the desired cluster size.
 package struct DeclareMembersRequest: FieldMessage, Hashable {
-    /// 0 for any number.
+    /// The desired size; 0 clears it.
     package var count: Int64 = 0
-    /// Tells later words of one source from earlier ones; 0 for an operator's, which counts in any case.
+    /// Orders the updates from one source; 0 marks an operator's request, which always applies.
     package var version: Int64 = 0
-    /// The StatefulSet that is to have so many pods: of members that are no pods of it the number says nothing.
+    /// The StatefulSet whose replica count this is; members that are not its pods are unaffected.
     package var statefulSet = ""
-    /// Whether the leader has just read it: then it counts, though the version is a lower one.
+    /// Whether the leader has just read the count from Kubernetes itself.
     ///
-    /// Kubernetes was restored.
+    /// The count then applies even with a lower version, as occurs after Kubernetes is restored from a backup.
     package var isCurrent = false
-    /// The number of its first pod, plus one; 0 from whoever does not know it.
+    /// The ordinal of the StatefulSet's first pod, plus one; 0 if the sender does not know it.
     package var firstOrdinalPlusOne: Int64 = 0
     /// A member to remove instead, because it is down and the size is about to shrink; 0 for none.
     ///
@@ -125,10 +123,10 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
 
 /// The desired cluster size, and the members in excess of it.
 package struct DeclareMembersResponse: FieldMessage, Hashable {
-    /// 0 for any number.
+    /// The desired size; 0 if none is set.
     package var count: Int64 = 0
     package var members: [WireMember] = []
-    /// Those that leave, the first one first.
+    /// The members to be removed, in order of removal.
     package var surplus: [String] = []
 
     package static var empty: Self { Self() }

@@ -1,11 +1,10 @@
-// BootstrapMessages.swift: what a member that starts without data asks one that runs, and its answer.
-// Belongs here: fields. Never here: what follows from them (BootstrapPlan.swift).
-// Source: Rules.md K10. The answer is a MemberListResponse with some fields more, so that its list
-// has the form that clients know.
+// BootstrapMessages.swift: the request that a member without data sends to a running peer, and its response.
+// Belongs here: fields. Never here: the resulting decisions (BootstrapPlan.swift).
+// Source: Rules.md K10. The response is a MemberListResponse with extra fields, so the list has the standard form.
 
-/// Asks who the members are.
+/// Requests the member list.
 package struct BootstrapRequest: FieldMessage, Hashable {
-    /// The id that the asker would use or once used; 0 for none.
+    /// The ID that the requester would use or once used; 0 for none.
     package var memberID: UInt64 = 0
 
     package static var empty: Self { Self() }
@@ -16,25 +15,23 @@ package struct BootstrapRequest: FieldMessage, Hashable {
     }
 }
 
-/// Says who the members are, and whether the asker is none any more.
+/// The member list, and the requester's status in the cluster.
 package struct BootstrapResponse: WireMessage, Hashable {
-    /// The cluster's id, and the id of the member that answers.
     package var clusterID: UInt64 = 0
     package var responderID: UInt64 = 0
     package var members: [WireMember] = []
-    /// Whether the id that was asked about has been removed (K5).
+    /// Whether the requester's ID has been removed from the cluster (K5).
     package var isRemoved = false
-    /// Whether the answering member is founding the cluster and knows nothing of it yet.
+    /// Whether the responder is still bootstrapping and has no confirmed cluster state.
     package var isBootstrapping = false
-    /// Whether it has some data for all that: it voted, and may hold the first tables, but can't tell if they count.
+    /// Whether the bootstrapping responder has voted and may hold the initial tables, but not know if they committed.
     package var isUndecided = false
-    /// Whether the id that was asked about voted for the answering member, accepted entries of its, or led it, since
-    /// that one began.
+    /// Whether the requester's ID has voted for, accepted entries from, or led the responder since that started.
     package var hasParticipated = false
-    /// Whether the members may be others by now, for the answering one does not lead, or has only just begun to; older
-    /// releases never say so.
+    /// Whether the list may be outdated because the responder is not an established leader; older releases never set
+    /// it.
     package var mayBeStale = false
-    /// Whether the answering member holds etcd's data, and waits for a majority to migrate it.
+    /// Whether the responder holds etcd's data and is waiting for a majority to migrate it.
     package var isMigrating = false
 
     package static var empty: Self { Self() }

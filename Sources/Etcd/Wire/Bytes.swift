@@ -4,28 +4,25 @@
 
 /// An immutable byte string, usually a slice of a request, taken without copying.
 ///
-/// It keeps the whole storage alive: whoever holds it longer than the request copies it (`array`).
+/// A slice retains the whole storage, so copy it (`array`) before keeping it beyond the request.
 package struct Bytes: Sendable {
     private let storage: [UInt8]
     private let start: UInt32
     private let end: UInt32
 
-    /// The empty byte string.
     package init() {
         self.init([])
     }
 
-    /// All of `array`.
     package init(_ array: [UInt8]) {
         self.init(storage: array, range: 0..<array.count)
     }
 
-    /// The UTF-8 form of `text`.
     package init(_ text: String) {
         self.init(Array(text.utf8))
     }
 
-    /// The part `range` of `storage`, shared and not copied.
+    /// Creates a slice that shares `storage` without copying.
     package init(storage: [UInt8], range: Range<Int>) {
         precondition(range.upperBound <= storage.count, "\(range) is past \(storage.count)")
         precondition(range.upperBound <= WireLimits.messageBytesMax, "\(range) is past 32 bits")
@@ -51,7 +48,7 @@ package struct Bytes: Sendable {
         return storage[Int(start) + position]
     }
 
-    /// Lends the bytes to `body`; the pointer is valid only during the call.
+    /// Calls `body` with the bytes; the pointer is valid only during the call.
     @inline(__always)
     package func withUnsafeBytes<Result, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result

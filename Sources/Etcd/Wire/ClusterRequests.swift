@@ -2,9 +2,8 @@
 // Belongs here: fields and their numbers. Never here: whether a membership change is allowed.
 // Source: etcd rpc.proto.
 
-/// Lists the members (etcd rpc.proto, MemberListRequest).
 package struct MemberListRequest: FieldMessage, Hashable {
-    /// Wait for a quorum first; clients older than 3.5 do not send it.
+    /// Whether to confirm the list with a quorum; clients older than 3.5 do not send this field.
     package var linearizable = false
 
     package static var empty: Self { Self() }
@@ -15,7 +14,6 @@ package struct MemberListRequest: FieldMessage, Hashable {
     }
 }
 
-/// Adds a member (etcd rpc.proto, MemberAddRequest).
 package struct MemberAddRequest: FieldMessage, Hashable {
     package var peerURLs: [String] = []
     package var isLearner = false
@@ -29,7 +27,6 @@ package struct MemberAddRequest: FieldMessage, Hashable {
     }
 }
 
-/// Removes a member (etcd rpc.proto, MemberRemoveRequest).
 package struct MemberRemoveRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
 
@@ -41,7 +38,6 @@ package struct MemberRemoveRequest: FieldMessage, Hashable {
     }
 }
 
-/// Changes a member's peer URLs (etcd rpc.proto, MemberUpdateRequest).
 package struct MemberUpdateRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
     package var peerURLs: [String] = []
@@ -55,7 +51,6 @@ package struct MemberUpdateRequest: FieldMessage, Hashable {
     }
 }
 
-/// Makes a learner a voter (etcd rpc.proto, MemberPromoteRequest).
 package struct MemberPromoteRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
 

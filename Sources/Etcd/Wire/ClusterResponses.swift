@@ -1,7 +1,6 @@
-// ClusterResponses.swift: the answers of the Cluster service, written for clients and read by members.
-// Belongs here: fields and their order. Never here: who the members are.
-// Source: etcd rpc.proto; headers of these answers have revision 0 (rule G4).
-// A member that starts reads them from one that runs (BootstrapMessages.swift).
+// ClusterResponses.swift: encodes the Cluster service's responses, and decodes those that starting members read.
+// Belongs here: fields and their order. Never here: the membership itself. Elsewhere: BootstrapMessages.swift.
+// Source: etcd rpc.proto; the headers of these responses have revision 0 (rule G4).
 
 /// One member of the cluster as clients see it (etcd rpc.proto, Member).
 package struct WireMember: Hashable, Sendable {
@@ -27,7 +26,6 @@ extension WireMember: FieldMessage {
     }
 }
 
-/// A MemberAddResponse as a member reads it (etcd rpc.proto, MemberAddResponse).
 package struct MemberAddResponse: WireDecodable, Hashable {
     package var header = ResponseHeader.empty
     package var added = WireMember()
@@ -48,13 +46,12 @@ package struct MemberAddResponse: WireDecodable, Hashable {
 }
 
 extension ProtoWriter {
-    /// A whole answer of MemberList, MemberRemove, MemberUpdate or MemberPromote.
+    /// Encodes the response of MemberList, MemberRemove, MemberUpdate or MemberPromote.
     package mutating func memberListResponse(_ header: ResponseHeader, members: [WireMember]) {
         self.header(header)
         for member in members { message(2, member) }
     }
 
-    /// A whole MemberAddResponse: the new member and the full list.
     package mutating func memberAddResponse(
         _ header: ResponseHeader, added: WireMember, members: [WireMember]
     ) {

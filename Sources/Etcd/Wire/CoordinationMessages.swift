@@ -1,5 +1,5 @@
-// CoordinationMessages.swift: requests and answers of the Lock and Election services.
-// Belongs here: fields and their numbers. Never here: who holds or leads (Services/Coordination).
+// CoordinationMessages.swift: the requests and responses of the Lock and Election services.
+// Belongs here: fields and their numbers. Never here: lock and election logic (Services/Coordination).
 // Source: etcd v3lock.proto and v3election.proto.
 
 /// Waits for a lock and takes it (etcd v3lock.proto, LockRequest).
@@ -16,7 +16,7 @@ package struct LockRequest: FieldMessage, Hashable {
     }
 }
 
-/// Gives a lock back (etcd v3lock.proto, UnlockRequest).
+/// Releases a lock (etcd v3lock.proto, UnlockRequest).
 package struct UnlockRequest: FieldMessage, Hashable {
     package var key = Bytes()
 
@@ -44,7 +44,7 @@ package struct CampaignRequest: FieldMessage, Hashable {
     }
 }
 
-/// What a leader proves its leadership with (etcd v3election.proto, LeaderKey).
+/// The proof of leadership in an election (etcd v3election.proto, LeaderKey).
 package struct LeaderKey: FieldMessage, Hashable {
     package var name = Bytes()
     package var key = Bytes()
@@ -63,7 +63,7 @@ package struct LeaderKey: FieldMessage, Hashable {
     }
 }
 
-/// Asks who leads, once or for every change (etcd v3election.proto, LeaderRequest).
+/// The request of both Leader and Observe (etcd v3election.proto, LeaderRequest).
 package struct LeaderRequest: FieldMessage, Hashable {
     package var name = Bytes()
 
@@ -75,7 +75,6 @@ package struct LeaderRequest: FieldMessage, Hashable {
     }
 }
 
-/// Gives leadership up (etcd v3election.proto, ResignRequest).
 package struct ResignRequest: FieldMessage, Hashable {
     package var leader: LeaderKey?
 
@@ -87,7 +86,7 @@ package struct ResignRequest: FieldMessage, Hashable {
     }
 }
 
-/// Changes what a leader says (etcd v3election.proto, ProclaimRequest).
+/// Updates the leader's value without a new election (etcd v3election.proto, ProclaimRequest).
 package struct ProclaimRequest: FieldMessage, Hashable {
     package var leader: LeaderKey?
     package var value = Bytes()
@@ -102,19 +101,16 @@ package struct ProclaimRequest: FieldMessage, Hashable {
 }
 
 extension ProtoWriter {
-    /// A whole LockResponse.
     package mutating func lockResponse(_ header: ResponseHeader, key: Bytes) {
         self.header(header)
         bytes(2, key)
     }
 
-    /// A whole CampaignResponse.
     package mutating func campaignResponse(_ header: ResponseHeader, leader: LeaderKey) {
         self.header(header)
         message(2, leader)
     }
 
-    /// A whole LeaderResponse.
     package mutating func leaderResponse(_ header: ResponseHeader, _ kv: WireKeyValue) {
         self.header(header)
         kv.withView { keyValue(2, $0) }

@@ -1,27 +1,24 @@
-// DeferredLengths.swift: a message under construction that has others in it, nested deeply perhaps.
-// Belongs here: length prefixes that wait for the end. Never here: field numbers of messages.
+// DeferredLengths.swift: encodes deeply nested protobuf messages in linear time.
+// Belongs here: deferred length prefixes. Never here: field numbers of messages.
 // Source: protobuf encoding.
 
-/// Wire bytes whose length prefixes are put in at the end, in one pass: messages may be nested deeply, and moving what
-/// is inside for each would cost depth times size.
+/// An encoder that inserts all length prefixes in one final pass, avoiding a copy per nesting level.
 package struct DeferredLengths {
-    /// All bytes but the length prefixes of messages.
-    ///
-    /// Fields are written here; what is inserted goes behind the beginning of the innermost open message.
+    /// The encoded bytes without length prefixes; insert only after the start of the innermost open message.
     package var content: ProtoWriter
-    /// For each message, in the order of their beginning: where its prefix goes, and its length.
+    /// The position and value of each message's length prefix, in the order in which the messages were opened.
     private var prefixes: [(position: Int, length: Int)] = []
-    /// The messages that are open, with what `prefixBytes` was when they began.
+    /// The stack of open messages, each with the value of `prefixBytes` when it was opened.
     private var openMessages: [(index: Int, prefixBytes: Int)] = []
     private var prefixBytes = 0
 
-    /// With room for `capacity` bytes and `messages` messages before it has to grow.
+    /// Reserves capacity for `capacity` bytes and `messages` nested messages.
     package init(capacity: Int = 0, messages: Int = 0) {
         content = ProtoWriter(capacity: capacity)
         prefixes.reserveCapacity(messages)
     }
 
-    /// How many bytes there are so far, without the prefixes of open messages.
+    /// The encoded size so far, excluding the prefixes of open messages.
     package var count: Int { content.count + prefixBytes }
 
     /// Begins an embedded message; everything until `close` becomes its content.
@@ -41,9 +38,9 @@ package struct DeferredLengths {
         prefixBytes += WireSize.varint(UInt64(length))
     }
 
-    /// The complete bytes; empties this.
+    /// Returns the complete encoding and resets the encoder.
     ///
-    /// - Parameter writePrefix: Writes fields that are known late, such as a header, in front of all others.
+    /// - Parameter writePrefix: writes fields that are known late, such as a header, before all other fields.
     package mutating func take(prepending writePrefix: (inout ProtoWriter) -> Void = { _ in }) -> [UInt8] {
         precondition(openMessages.isEmpty, "\(openMessages.count) messages are open")
         var output = ProtoWriter(capacity: count + WireLimits.insertedBytesExpected)

@@ -1,8 +1,8 @@
-// FieldVisitor.swift: messages that list their fields once, for reading and for writing.
-// Belongs here: what can be done with each kind of field. Never here: field numbers of messages.
-// Source: protobuf, proto3. Messages of the hot paths have loops of their own, with a switch over the number.
+// FieldVisitor.swift: lets a message declare its fields once for both encoding and decoding.
+// Belongs here: encoding and decoding each field type. Never here: field numbers of messages.
+// Source: protobuf, proto3. Messages on hot paths use their own decoding loops, which switch on the field number.
 
-/// What is shown each field of a message in turn.
+/// An encoder or decoder that visits each field of a message.
 package protocol FieldVisitor {
     associatedtype Failure: Error
 
@@ -12,15 +12,15 @@ package protocol FieldVisitor {
     mutating func field(_ number: Int, _ value: inout Int32) throws(Failure)
     mutating func field(_ number: Int, _ value: inout Int64) throws(Failure)
     mutating func field(_ number: Int, _ value: inout UInt64) throws(Failure)
-    /// An enum, of which numbers unknown to this version are kept.
+    /// Visits an enum field, preserving unknown values.
     mutating func field<Kind: OpenEnum>(_ number: Int, _ value: inout Kind) throws(Failure)
     mutating func field(_ number: Int, _ values: inout [String]) throws(Failure)
     mutating func field(_ number: Int, _ values: inout [Bytes]) throws(Failure)
-    /// An embedded message, left out while it is empty.
+    /// Visits an embedded message, which is omitted from the encoding if empty.
     mutating func field<Message: WireMessage>(
         _ number: Int, _ message: inout Message
     ) throws(Failure)
-    /// An embedded message whose presence has a meaning.
+    /// Visits an embedded message for which absent and empty differ.
     mutating func field<Message: WireMessage>(
         _ number: Int, _ message: inout Message?
     ) throws(Failure)
@@ -29,15 +29,15 @@ package protocol FieldVisitor {
     ) throws(Failure)
 }
 
-/// An enum of the protocol that takes numbers it does not know.
+/// A protobuf enum that can represent unknown values.
 package protocol OpenEnum: Hashable, Sendable {
     init(rawValue: Int32)
     var rawValue: Int32 { get }
 }
 
-/// A message whose fields are listed once.
+/// A message whose encoding and decoding both derive from `visit`.
 package protocol FieldMessage: WireMessage {
-    /// Shows every field under its number, in the order of numbers.
+    /// Passes every field to the visitor, in field number order.
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
 }
 
@@ -95,7 +95,7 @@ extension ProtoWriter: FieldVisitor {
 extension ProtoReader: FieldVisitor {
     package typealias Failure = WireError
 
-    /// The pending field if it has this number; it counts as read then.
+    /// Consumes and returns the pending field tag if it has this number.
     private mutating func take(_ number: Int) -> FieldTag? {
         guard let tag = pending, tag.number == number else { return nil }
         pending = nil

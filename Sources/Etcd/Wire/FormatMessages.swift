@@ -3,7 +3,7 @@
 
 /// Asks for the cluster's format, or changes it.
 package struct FormatRequest: FieldMessage, Hashable {
-    /// The wanted version; 0 changes nothing.
+    /// The requested version; 0 only queries the format.
     ///
     /// There is no field 1: a leader of 0.6.0 or earlier reads a forwarded request as the revocation of lease 0.
     package var version: UInt64 = 0
@@ -16,7 +16,7 @@ package struct FormatRequest: FieldMessage, Hashable {
     }
 }
 
-/// The format after a request, which changed nothing if `target` is not what it asked for.
+/// The format state after a request; the request changed nothing if `target` differs from the requested version.
 package struct FormatResponse: FieldMessage, Hashable {
     /// The format that a release must support to read the store.
     package var current: UInt64 = 0
@@ -26,9 +26,9 @@ package struct FormatResponse: FieldMessage, Hashable {
     package var newest: UInt64 = 0
     /// The revision that the conversion of values has reached; 0 if none is running.
     package var convertingRevision: Int64 = 0
-    /// Whether that conversion waits for space.
+    /// Whether the conversion is waiting for free space.
     package var lacksSpace = false
-    /// Members that do not accept the wanted format, or the newest one if none was wanted.
+    /// The members that do not support the requested format, or the newest format if none was requested.
     package var refusing: [String] = []
     /// Members from which the leader has not heard, so that their release is unknown.
     package var unreachable: [String] = []

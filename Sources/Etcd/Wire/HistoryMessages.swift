@@ -1,17 +1,17 @@
 // HistoryMessages.swift: the messages of /martletpb.History/Changes, Martlet's own RPC for the times of revisions.
 // Belongs here: fields and their numbers. Never here: reading the history (Member/Range/ChangeScan.swift).
 
-/// Asks which revision a time stands for, or what changed in a range of keys.
+/// Maps between times and revisions, or lists the changes in a key range.
 package struct ChangesRequest: FieldMessage, Hashable {
     package var key = Bytes()
     package var rangeEnd = Bytes()
-    /// The second since 1970 whose revision is wanted; 0 for none.
+    /// The Unix time to map to a revision; 0 for none.
     package var second: Int64 = 0
     /// The packed revision at which the list of changes starts; 0 for no list.
     package var position: Int64 = 0
     /// The last revision of the list.
     package var through: Int64 = 0
-    /// The revision whose time is wanted; 0 for none.
+    /// The revision to map to a time; 0 for none.
     package var revision: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -31,27 +31,27 @@ package struct ChangesRequest: FieldMessage, Hashable {
 package struct ChangesResponse: FieldMessage, Hashable {
     package var revision: Int64 = 0
     package var compacted: Int64 = 0
-    /// When the asked second began, the revision was between these two; 0 is before the first record.
+    /// The bounds on the revision at the start of the requested second; 0 means before the first recorded time.
     package var earliest: Int64 = 0
     package var latest: Int64 = 0
-    /// One revision may continue on the next page.
+    /// The changes by revision; the last revision may continue on the next page.
     package var changes: [RevisionChanges] = []
     /// Where the next page starts; 0 after the last.
     package var position: Int64 = 0
     package var timeline: UInt64 = 0
-    /// The directory or bucket of the continuous backup; only the role root is told.
+    /// The directory or bucket of the continuous backup; returned only to the root role.
     package var archive = ""
-    /// When the asked revision was made; 0 if that is not recorded.
+    /// The Unix time of the requested revision; 0 if it is not recorded.
     package var second: Int64 = 0
-    /// If a jump of the clock has made the asked second uncertain: its revision by the labels alone.
+    /// If a clock jump made the requested time ambiguous, its revision by the recorded timestamps alone; otherwise 0.
     package var labeled: Int64 = 0
     /// The responding member's wall clock, in seconds since 1970.
     package var clock: Int64 = 0
-    /// As in `ArchiveRecord`.
+    /// See `ArchiveRecord.rollbackSecond`.
     package var rollbackSecond: Int64 = 0
     /// The revision from which the cluster was restored or recovered; 0 if it never was.
     package var restoredRevision: Int64 = 0
-    /// The last revision that an ancestor's restore or rollback may have followed; 0 if there was none.
+    /// The highest revision at which an earlier timeline may have been restored or rolled back; 0 if none was.
     package var earlierRestoredRevision: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -75,7 +75,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
     }
 }
 
-/// What one revision did to a range of keys.
+/// A summary of one revision's changes in a key range.
 package struct RevisionChanges: FieldMessage, Hashable {
     package var revision: Int64 = 0
     /// Seconds since 1970; 0 if the time is not recorded.
@@ -83,9 +83,9 @@ package struct RevisionChanges: FieldMessage, Hashable {
     package var created: Int64 = 0
     package var changed: Int64 = 0
     package var deleted: Int64 = 0
-    /// What all of its keys begin with.
+    /// The longest common prefix of the changed keys.
     package var prefix = Bytes()
-    /// Whether there is more than the key `prefix`.
+    /// Whether `prefix` is only a common prefix, rather than the single changed key.
     package var isPartial = false
 
     package static var empty: Self { Self() }

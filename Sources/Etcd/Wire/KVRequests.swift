@@ -1,10 +1,10 @@
-// KVRequests.swift: the requests of the KV service, but Txn.
-// Belongs here: fields and their numbers. Never here: whether the values make sense (the services).
+// KVRequests.swift: the requests of the KV service, except Txn.
+// Belongs here: fields and their numbers. Never here: validation (the services).
 // Source: etcd rpc.proto.
 
 /// Reads keys (etcd rpc.proto, RangeRequest).
 package struct RangeRequest: WireMessage, Hashable {
-    /// Which way results are sorted; a number this version does not know is kept (rule R12).
+    /// The sort direction; unknown values are preserved (rule R12).
     package struct SortOrder: RawRepresentable, Hashable, Sendable {
         package let rawValue: Int32
 
@@ -14,11 +14,10 @@ package struct RangeRequest: WireMessage, Hashable {
         package static let ascend = SortOrder(rawValue: 1)
         package static let descend = SortOrder(rawValue: 2)
 
-        /// Whether this version knows it.
         package var isKnown: Bool { (0...2).contains(rawValue) }
     }
 
-    /// What results are sorted by; a number this version does not know is kept (rule R12).
+    /// The sort key; unknown values are preserved (rule R12).
     package struct SortTarget: RawRepresentable, Hashable, Sendable {
         package let rawValue: Int32
 
@@ -146,7 +145,7 @@ package struct DeleteRangeRequest: WireMessage, Hashable {
     }
 }
 
-/// Gives up the history below a revision (etcd rpc.proto, CompactionRequest).
+/// Discards the history before a revision (etcd rpc.proto, CompactionRequest).
 package struct CompactionRequest: WireMessage, Hashable {
     package var revision: Int64 = 0
     package var physical = false

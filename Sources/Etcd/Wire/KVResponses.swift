@@ -1,22 +1,19 @@
-// KVResponses.swift: the answers of the KV service, written straight into a message's bytes.
+// KVResponses.swift: encodes the responses of the KV service directly into a buffer.
 // Belongs here: fields and their order. Never here: where keys come from, what a header holds.
-// Source: etcd rpc.proto. The same functions write an answer of its own and one inside a transaction.
+// Source: etcd rpc.proto. The same functions write top-level responses and responses inside a transaction.
 
 extension ProtoWriter {
     // MARK: Range: begin, then each key in order, then end
 
-    /// Begins a RangeResponse.
     package mutating func beginRangeResponse(_ header: ResponseHeader) {
         self.header(header)
     }
 
-    /// Appends one key of a RangeResponse.
     @inline(__always)
     package mutating func appendRangeKV(_ kv: KeyValueView) {
         keyValue(2, kv)
     }
 
-    /// Ends a RangeResponse.
     package mutating func endRangeResponse(more: Bool, count: Int64) {
         let moreNumber: UInt64 = more ? 1 : 0
         append(exactly: WireSize.uint64(3, moreNumber) + WireSize.int64(4, count)) { cursor in
@@ -27,21 +24,20 @@ extension ProtoWriter {
 
     // MARK: Put
 
-    /// A whole PutResponse; `previous` only if the client asked for it and the key was there.
+    /// Writes a PutResponse; pass `previous` only if the client asked for it and the key existed.
     package mutating func putResponse(_ header: ResponseHeader, previous: KeyValueView?) {
         self.header(header)
         if let previous { keyValue(2, previous) }
     }
 
-    // MARK: DeleteRange: each deleted key in order, if asked for, then end
+    // MARK: DeleteRange: each deleted key in order, if requested, then end
 
-    /// Appends one deleted key of a DeleteRangeResponse.
     @inline(__always)
     package mutating func appendDeletedKV(_ kv: KeyValueView) {
         keyValue(3, kv)
     }
 
-    /// Ends the DeleteRangeResponse that began at `start`; revision and number are known only now.
+    /// Finishes the DeleteRangeResponse at `start` by inserting the header and count, which are known only now.
     package mutating func endDeleteRangeResponse(
         from start: Int, _ header: ResponseHeader, deleted: Int64
     ) {
@@ -51,9 +47,8 @@ extension ProtoWriter {
         }
     }
 
-    // MARK: Txn: begin, then each operation's answer in order
+    // MARK: Txn: begin, then each operation's response in order
 
-    /// Begins a TxnResponse.
     package mutating func beginTxnResponse(_ header: ResponseHeader, succeeded: Bool) {
         self.header(header)
         bool(2, succeeded)
@@ -61,21 +56,19 @@ extension ProtoWriter {
 }
 
 extension DeferredLengths {
-    /// Begins the answer of one operation of a transaction; `closeResponseOp` ends it.
-    ///
-    /// Between them stands one whole answer of the kind named, also a nested transaction's.
+    /// Opens a ResponseOp; write exactly one response of `kind`, then call `closeResponseOp`.
     package mutating func openResponseOp(_ kind: ResponseOpKind) {
         open(3)
         open(kind.rawValue)
     }
 
-    /// Ends the innermost open answer of a transaction.
+    /// Closes the innermost open ResponseOp.
     package mutating func closeResponseOp() {
         close()
         close()
     }
 
-    /// Appends the answer of one operation, which is in wire format already.
+    /// Appends a ResponseOp that wraps an already encoded response.
     package mutating func responseOp(_ kind: ResponseOpKind, encoded response: [UInt8]) {
         openResponseOp(kind)
         content.append(encoded: response)
@@ -83,7 +76,7 @@ extension DeferredLengths {
     }
 }
 
-/// The member of ResponseOp that answers an operation; the raw value is its field number.
+/// The cases of ResponseOp's oneof; the raw value is the field number.
 package enum ResponseOpKind: Int, Sendable {
     case range = 1
     case put = 2
@@ -91,7 +84,7 @@ package enum ResponseOpKind: Int, Sendable {
     case txn = 4
 }
 
-/// The length of a RangeResponse, counted in a first pass so that a second can send it in parts.
+/// The size of a RangeResponse, computed in a first pass so that a second pass can send it in parts.
 package struct RangeResponseSize: Sendable {
     package private(set) var bytes: Int
 
@@ -99,7 +92,7 @@ package struct RangeResponseSize: Sendable {
         bytes = header.fieldSize
     }
 
-    /// Of what follows a header that is counted elsewhere.
+    /// Starts at 0, for callers that count the header separately.
     package init() {
         bytes = 0
     }

@@ -1,10 +1,10 @@
-// KeyValueView.swift: a stored key with its value, borrowed, and its encoding.
+// KeyValueView.swift: a borrowed key-value pair and its encoding.
 // Belongs here: mvccpb.KeyValue and mvccpb.Event. Never here: where the bytes are kept.
 // Source: etcd kv.proto; records under HashKV: Rules.md M6.
 
-/// One version of a key, whose bytes belong to someone else (etcd kv.proto, KeyValue).
+/// One version of a key, with borrowed bytes (etcd kv.proto, KeyValue).
 ///
-/// Valid only as long as the memory behind the two pointers, usually one row of a query.
+/// Valid only as long as the memory behind `key` and `value`, which is usually the current row of a query.
 package struct KeyValueView {
     package var key: UnsafeRawBufferPointer
     package var createRevision: Int64
@@ -25,7 +25,7 @@ package struct KeyValueView {
         self.lease = lease
     }
 
-    /// The size of the message's content.
+    /// The encoded size without tag and length prefix.
     @inline(__always)
     package var bodySize: Int {
         WireSize.bytes(1, key.count) + WireSize.int64(2, createRevision)
@@ -33,21 +33,21 @@ package struct KeyValueView {
             + WireSize.bytes(5, value.count) + WireSize.int64(6, lease)
     }
 
-    /// The size of the message as field `field` of another one.
+    /// The encoded size including tag and length prefix.
     @inline(__always)
     package func fieldSize(_ field: Int) -> Int {
         WireSize.lengthDelimited(field, bodySize)
     }
 }
 
-/// What happened to a key (etcd kv.proto, Event.EventType).
+/// The kind of a watch event (etcd kv.proto, Event.EventType).
 package enum EventType: Int32, Sendable {
     case put = 0
     case delete = 1
 }
 
 extension WireCursor {
-    /// Writes the content of a KeyValue, `kv.bodySize` bytes.
+    /// Writes the fields of a KeyValue, which take `kv.bodySize` bytes.
     @inline(__always)
     package mutating func keyValueBody(_ kv: KeyValueView) {
         bytes(1, kv.key)
@@ -58,7 +58,6 @@ extension WireCursor {
         int64(6, kv.lease)
     }
 
-    /// Writes a KeyValue of `bodySize` bytes as field `field`.
     @inline(__always)
     package mutating func keyValue(_ field: Int, _ kv: KeyValueView, bodySize: Int) {
         tag(field, .lengthDelimited)
@@ -68,7 +67,6 @@ extension WireCursor {
 }
 
 extension ProtoWriter {
-    /// Appends a KeyValue as field `field`.
     @inline(__always)
     package mutating func keyValue(_ field: Int, _ kv: KeyValueView) {
         let bodySize = kv.bodySize
@@ -77,7 +75,7 @@ extension ProtoWriter {
         }
     }
 
-    /// Appends a KeyValue as a message of its own: the record that HashKV hashes.
+    /// Appends a KeyValue without tag and length prefix: the record that HashKV hashes.
     package mutating func keyValueRecord(_ kv: KeyValueView) {
         append(exactly: kv.bodySize) { $0.keyValueBody(kv) }
     }

@@ -2,11 +2,11 @@
 // Belongs here: fields and their numbers. Never here: limits of a TTL (rule L1, the Lease service).
 // Source: etcd rpc.proto.
 
-/// Makes a lease (etcd rpc.proto, LeaseGrantRequest).
+/// Creates a lease (etcd rpc.proto, LeaseGrantRequest).
 package struct LeaseGrantRequest: FieldMessage, Hashable {
-    /// The wished time to live in seconds.
+    /// The requested time to live in seconds.
     package var ttl: Int64 = 0
-    /// The wished id, 0 for one of the server's choice.
+    /// The requested lease ID; 0 lets the server choose.
     package var id: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -18,7 +18,7 @@ package struct LeaseGrantRequest: FieldMessage, Hashable {
     }
 }
 
-/// Ends a lease (etcd rpc.proto, LeaseRevokeRequest).
+/// Revokes a lease (etcd rpc.proto, LeaseRevokeRequest).
 package struct LeaseRevokeRequest: FieldMessage, Hashable {
     package var id: Int64 = 0
 

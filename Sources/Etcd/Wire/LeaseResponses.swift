@@ -1,21 +1,20 @@
-// LeaseResponses.swift: the answers of the Lease service.
+// LeaseResponses.swift: the responses of the Lease service.
 // Belongs here: fields and their order. Never here: what a TTL means (rules L1 to L4).
 // Source: etcd rpc.proto.
 
 extension ProtoWriter {
-    /// A whole LeaseGrantResponse; its field `error` is unused since etcd 3.0 and left out.
+    /// Omits the field `error`, which has been unused since etcd 3.0.
     package mutating func leaseGrantResponse(_ header: ResponseHeader, id: Int64, ttl: Int64) {
         self.header(header)
         int64(2, id)
         int64(3, ttl)
     }
 
-    /// A whole LeaseRevokeResponse.
     package mutating func leaseRevokeResponse(_ header: ResponseHeader) {
         headerOnlyResponse(header)
     }
 
-    /// A whole LeaseKeepAliveResponse; a TTL of 0 says that the lease is gone (rule L3).
+    /// A TTL of 0 means that the lease no longer exists (rule L3).
     package mutating func leaseKeepAliveResponse(_ header: ResponseHeader, id: Int64, ttl: Int64) {
         let bodySize = header.bodySize
         let size =
@@ -27,7 +26,7 @@ extension ProtoWriter {
         }
     }
 
-    /// Begins a LeaseTimeToLiveResponse; `appendLeaseKey` adds the keys, and nothing ends it.
+    /// Begins a LeaseTimeToLiveResponse; add keys with `appendLeaseKey` (no closing call is needed).
     package mutating func beginLeaseTimeToLiveResponse(
         _ header: ResponseHeader, id: Int64, ttl: Int64, grantedTTL: Int64
     ) {
@@ -37,12 +36,10 @@ extension ProtoWriter {
         int64(4, grantedTTL)
     }
 
-    /// Appends one attached key to a LeaseTimeToLiveResponse.
     package mutating func appendLeaseKey(_ key: UnsafeRawBufferPointer) {
         bytes(5, key, keepsDefault: true)
     }
 
-    /// A whole LeaseLeasesResponse, the ids in the order given.
     package mutating func leaseLeasesResponse(_ header: ResponseHeader, ids: [Int64]) {
         self.header(header)
         for id in ids {

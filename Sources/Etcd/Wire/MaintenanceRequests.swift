@@ -2,7 +2,7 @@
 // Belongs here: fields and their numbers. Never here: what the calls do.
 // Source: etcd rpc.proto; gRPC's health.proto.
 
-/// The kind of an alarm; a number this version does not know is kept.
+/// The kind of an alarm; unknown values are preserved.
 package struct AlarmType: OpenEnum {
     package let rawValue: Int32
 
@@ -15,7 +15,7 @@ package struct AlarmType: OpenEnum {
 
 /// Lists, raises or clears alarms (etcd rpc.proto, AlarmRequest).
 package struct AlarmRequest: WireMessage, Hashable {
-    /// What to do; a number this version does not know is kept.
+    /// Unknown values are preserved.
     package struct Action: OpenEnum {
         package let rawValue: Int32
 
@@ -50,12 +50,12 @@ package struct AlarmRequest: WireMessage, Hashable {
     }
 }
 
-/// Asks for the state of the member that answers (etcd rpc.proto, StatusRequest).
+/// Requests the status of the receiving member (etcd rpc.proto, StatusRequest).
 package struct StatusRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
 
-/// Asks for free pages to be given back (etcd rpc.proto, DefragmentRequest).
+/// Requests that free pages be reclaimed (etcd rpc.proto, DefragmentRequest).
 package struct DefragmentRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }
@@ -67,7 +67,7 @@ package struct HashRequest: EmptyWireMessage, Hashable {
 
 /// Asks for the whole store as a file (etcd rpc.proto, SnapshotRequest).
 package struct SnapshotRequest: FieldMessage, Hashable {
-    /// Whether the file is to be SQLite's whatever the server is set to: Martlet's own field, which etcd passes over.
+    /// Requests a SQLite file regardless of the server's snapshot format; a Martlet extension that etcd ignores.
     package var wantsSQLite = false
 
     package static var empty: Self { Self() }
@@ -90,7 +90,7 @@ package struct HashKVRequest: FieldMessage, Hashable {
     }
 }
 
-/// Hands leadership to another member (etcd rpc.proto, MoveLeaderRequest).
+/// Transfers leadership to another member (etcd rpc.proto, MoveLeaderRequest).
 package struct MoveLeaderRequest: FieldMessage, Hashable {
     package var targetID: UInt64 = 0
 
@@ -104,7 +104,7 @@ package struct MoveLeaderRequest: FieldMessage, Hashable {
 
 /// Prepares the cluster for an older version (etcd rpc.proto, DowngradeRequest).
 package struct DowngradeRequest: WireMessage, Hashable {
-    /// What to do; a number this version does not know is kept.
+    /// Unknown values are preserved.
     package struct Action: OpenEnum {
         package let rawValue: Int32
 

@@ -1,15 +1,14 @@
-// MaintenanceResponses.swift: the answers of the Maintenance and the gRPC health service.
-// Belongs here: fields and their order. Never here: where the figures come from.
-// Source: etcd rpc.proto; gRPC's health.proto. Empty answers: Defragment,
-// MoveLeader (rule G4): no bytes at all, so there is nothing to write for them here.
+// MaintenanceResponses.swift: the responses of the Maintenance and the gRPC health service.
+// Belongs here: fields and their order. Never here: where the values come from.
+// Source: etcd rpc.proto; gRPC's health.proto. Defragment and MoveLeader have empty responses (rule G4).
 
 /// The state of one member (etcd rpc.proto, StatusResponse of 3.6).
 package struct StatusResponse: Hashable, Sendable {
     package var header: ResponseHeader
     package var version = ""
-    /// Bytes of the database file.
+    /// The size of the database file in bytes.
     package var dbSize: Int64 = 0
-    /// The leader's member id, 0 when none is known.
+    /// The leader's member ID; 0 if no leader is known.
     package var leader: UInt64 = 0
     package var raftIndex: UInt64 = 0
     package var raftTerm: UInt64 = 0
@@ -21,12 +20,12 @@ package struct StatusResponse: Hashable, Sendable {
     package var dbSizeQuota: Int64 = 0
     package var downgradeInfo: DowngradeInfo?
 
-    /// A running downgrade (etcd rpc.proto, DowngradeInfo).
+    /// The state of a downgrade (etcd rpc.proto, DowngradeInfo).
     package struct DowngradeInfo: Hashable, Sendable {
         package var enabled = false
         package var targetVersion = ""
 
-        /// None runs.
+        /// No downgrade is in progress.
         package static var empty: Self { Self() }
     }
 }
@@ -47,7 +46,7 @@ package struct AlarmMember: Hashable, Sendable {
     }
 }
 
-/// What the health service says of a service (grpc health.proto, ServingStatus).
+/// The health of a service (grpc health.proto, ServingStatus).
 package enum ServingStatus: Int32, Sendable {
     case unknown = 0
     case serving = 1
@@ -56,7 +55,6 @@ package enum ServingStatus: Int32, Sendable {
 }
 
 extension ProtoWriter {
-    /// A whole StatusResponse.
     package mutating func statusResponse(_ status: StatusResponse) {
         header(status.header)
         string(2, status.version)
@@ -78,7 +76,6 @@ extension ProtoWriter {
         }
     }
 
-    /// A whole AlarmResponse.
     package mutating func alarmResponse(_ header: ResponseHeader, alarms: [AlarmMember]) {
         self.header(header)
         for member in alarms {
@@ -89,13 +86,11 @@ extension ProtoWriter {
         }
     }
 
-    /// A whole HashResponse.
     package mutating func hashResponse(_ header: ResponseHeader, hash: UInt32) {
         self.header(header)
         uint64(2, UInt64(hash))
     }
 
-    /// A whole HashKVResponse.
     package mutating func hashKVResponse(
         _ header: ResponseHeader, hash: UInt32, compactRevision: Int64, hashRevision: Int64
     ) {
@@ -105,7 +100,7 @@ extension ProtoWriter {
         int64(4, hashRevision)
     }
 
-    /// A whole SnapshotResponse, one chunk of the stream; it has no header (rule G4).
+    /// Writes one chunk of the snapshot stream, which has no header (rule G4).
     package mutating func snapshotResponse(
         remainingBytes: UInt64, blob: UnsafeRawBufferPointer, version: String
     ) {
@@ -114,18 +109,16 @@ extension ProtoWriter {
         string(4, version)
     }
 
-    /// A whole DowngradeResponse.
     package mutating func downgradeResponse(_ header: ResponseHeader, version: String) {
         self.header(header)
         string(2, version)
     }
 
-    /// A whole HealthCheckResponse.
     package mutating func healthCheckResponse(_ status: ServingStatus) {
         int32(1, status.rawValue)
     }
 
-    /// A whole HealthListResponse: a map is a list of pairs on the wire.
+    /// Writes a HealthListResponse; protobuf encodes its map as repeated key-value pairs.
     package mutating func healthListResponse(_ statuses: [(service: String, status: ServingStatus)])
     {
         for (service, status) in statuses {

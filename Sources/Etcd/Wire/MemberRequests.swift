@@ -1,9 +1,8 @@
-// MemberRequests.swift: membership requests that members send each other, not clients.
-// Belongs here: their fields. Never here: the requests of clients (ClusterRequests), handling
-// (Executor+Cluster).
+// MemberRequests.swift: internal membership requests, which only members send.
+// Belongs here: their fields. Never here: client requests (ClusterRequests.swift), handling (Executor+Cluster.swift).
 // Source: Rules.md K9 for publishing; replacing has no counterpart in etcd.
 
-/// Tells the cluster a member's name and client URLs, at each of its starts (K9).
+/// Announces a member's name and client URLs to the cluster each time the member starts (K9).
 package struct PublishMemberRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
     package var name = ""
@@ -19,12 +18,11 @@ package struct PublishMemberRequest: FieldMessage, Hashable {
     }
 }
 
-/// Asks for a fresh identity in place of that of a member whose disk is lost, or for the first one.
+/// Requests a new member ID, for a new member or for a member that has lost its disk.
 ///
-/// The old id never votes again, so a vote or an acknowledgement that went down with the disk can't be
-/// given twice.
+/// The old ID never votes again, so a vote or acknowledgement that was lost with the disk cannot be given twice.
 package struct MemberReplaceRequest: FieldMessage, Hashable {
-    /// The member that is replaced, which must not be running; 0 for whoever has these peer URLs, if anybody does.
+    /// The member to replace, which must not be running; 0 selects the member with these peer URLs, if any.
     package var oldID: UInt64 = 0
     package var name = ""
     package var peerURLs: [String] = []

@@ -2,7 +2,6 @@
 // Belongs here: the wire format and its bounds. Never here: field numbers of messages.
 // Source: protobuf encoding, proto3. Invariants: offset <= end <= storage.count, at every return.
 
-/// The tag in front of a field.
 package struct FieldTag: Equatable, Sendable {
     package let number: UInt32
     package let wireType: WireType
@@ -16,17 +15,15 @@ package enum WireType: UInt8, Sendable {
     case fixed32 = 5
 }
 
-/// A position in a message's bytes that moves on with each read and never passes the end.
-///
-/// After an error the position means nothing: the whole message is to be dropped.
+/// A bounds-checked cursor over an encoded message; after an error, discard the reader and the message.
 package struct ProtoReader: Sendable {
     private let storage: [UInt8]
     package private(set) var offset = 0
-    /// Where the innermost open message ends.
+    /// The end offset of the innermost open message.
     private var end: Int
     private var depth = 0
     private var itemsLeft = WireLimits.repeatedMessagesMax
-    /// The tag whose value is to be read next, while the fields of a message are visited (FieldVisitor.swift).
+    /// The tag that has been read but whose value has not; used by FieldVisitor.swift.
     package var pending: FieldTag?
 
     package init(_ bytes: [UInt8]) {
@@ -52,7 +49,7 @@ package struct ProtoReader: Sendable {
         return FieldTag(number: UInt32(truncatingIfNeeded: number), wireType: wireType)
     }
 
-    /// Passes over the value of a field this version does not know.
+    /// Skips the value of an unknown field.
     package mutating func skip(_ field: FieldTag) throws(WireError) {
         switch field.wireType {
         case .varint: _ = try varint()
@@ -73,7 +70,7 @@ package struct ProtoReader: Sendable {
         Int64(bitPattern: try uint64(field))
     }
 
-    /// An int32 or enum value: the low 32 bits, as every protobuf reader takes them.
+    /// Reads an int32 or enum value, truncating to the low 32 bits as all protobuf decoders do.
     @inline(__always)
     package mutating func int32(_ field: FieldTag) throws(WireError) -> Int32 {
         Int32(truncatingIfNeeded: try uint64(field))
@@ -100,7 +97,7 @@ package struct ProtoReader: Sendable {
         return text
     }
 
-    /// Adds the values of a repeated int32 or enum field, packed or one by one.
+    /// Appends the values of a repeated int32 or enum field, in packed or unpacked encoding.
     package mutating func int32s(_ field: FieldTag, into list: inout [Int32]) throws(WireError) {
         guard field.wireType == .lengthDelimited else {
             list.append(try int32(field))
@@ -124,7 +121,7 @@ package struct ProtoReader: Sendable {
         try nested(field) { (reader) throws(WireError) in try message.merge(from: &reader) }
     }
 
-    /// Lends the fields of an embedded message to `body`.
+    /// Calls `body` with the reader restricted to an embedded message.
     @inline(__always)
     package mutating func nested(
         _ field: FieldTag, _ body: (inout ProtoReader) throws(WireError) -> Void
@@ -141,7 +138,7 @@ package struct ProtoReader: Sendable {
         depth -= 1
     }
 
-    /// Adds one embedded message to a repeated field.
+    /// Decodes one element of a repeated message field and appends it to `list`.
     package mutating func messages<Message: WireDecodable>(
         _ field: FieldTag, into list: inout [Message]
     ) throws(WireError) {
@@ -164,7 +161,7 @@ package struct ProtoReader: Sendable {
         offset += count
     }
 
-    /// Reads a length prefix, passes over what it measures and returns where that lies.
+    /// Reads a length prefix, skips the payload and returns the payload's range.
     @inline(__always)
     private mutating func lengthDelimitedRange() throws(WireError) -> Range<Int> {
         let start = offset
@@ -193,7 +190,7 @@ package struct ProtoReader: Sendable {
             guard offset < end else { throw .truncated(offset: offset) }
             let byte = storage[offset]
             offset += 1
-            // The tenth byte holds bit 63 alone; anything more, a further byte too, is overflow.
+            // The tenth byte may hold only bit 63; any other bit, including the continuation bit, is an overflow.
             if index == WireLimits.varintBytesMax - 1, byte > 1 {
                 throw .varintOverflow(offset: start)
             }

@@ -2,33 +2,30 @@
 // Belongs here: the wire format. Never here: field numbers of messages.
 // Source: protobuf encoding, proto3: a field with its default value is left out.
 
-/// The bytes of a message under construction.
 package struct ProtoWriter: Sendable {
     package private(set) var bytes: [UInt8] = []
-    /// How many messages were opened and not yet closed; they close in the opposite order.
+    /// The number of open embedded messages; they must be closed innermost first.
     private var openMessages = 0
 
-    /// The place of a length prefix that is filled in when its message is complete.
+    /// A placeholder for a length prefix that is filled in when its message is complete.
     package struct OpenMessage: Sendable {
-        /// Where the length prefix begins.
+        /// The offset of the length prefix.
         fileprivate let start: Int
-        /// How many bytes were kept free for it.
+        /// The number of bytes reserved for the length prefix.
         fileprivate let prefixBytes: Int
-        /// How many messages were open with it, itself included.
+        /// The nesting depth, counting this message.
         fileprivate let level: Int
     }
 
     package init() {}
 
-    /// A writer with room for `capacity` bytes before it has to grow.
     package init(capacity: Int) {
         bytes.reserveCapacity(capacity)
     }
 
-    /// How many bytes were written so far.
     package var count: Int { bytes.count }
 
-    /// Gives the bytes away and leaves the writer empty.
+    /// Returns the bytes and leaves the writer empty.
     package mutating func take() -> [UInt8] {
         precondition(openMessages == 0, "\(openMessages) messages are still open")
         let taken = bytes
@@ -67,12 +64,12 @@ package struct ProtoWriter: Sendable {
         bytes.append(contentsOf: part)
     }
 
-    /// Appends the tag of a field whose value is written by other means.
+    /// Appends only a tag; the caller writes the value.
     package mutating func tag(_ field: Int, _ type: WireType) {
         append(exactly: WireSize.tag(field)) { $0.tag(field, type) }
     }
 
-    /// Appends a bare number, such as a length.
+    /// Appends a varint without a tag, such as a length.
     package mutating func varint(_ value: UInt64) {
         append(exactly: WireSize.varint(value)) { $0.varint(value) }
     }
@@ -91,7 +88,7 @@ package struct ProtoWriter: Sendable {
         uint64(field, UInt64(bitPattern: value), keepsDefault: keepsDefault)
     }
 
-    /// An int32 or enum; negative numbers are sign-extended to ten bytes, as protobuf asks.
+    /// Writes an int32 or enum; protobuf requires negative values to be sign-extended to ten bytes.
     package mutating func int32(_ field: Int, _ value: Int32) {
         int64(field, Int64(value))
     }
@@ -122,7 +119,7 @@ package struct ProtoWriter: Sendable {
         text.withUTF8 { bytes(field, UnsafeRawBufferPointer($0), keepsDefault: true) }
     }
 
-    /// A repeated int32 or enum field, packed.
+    /// Writes a repeated int32 or enum field in packed encoding.
     package mutating func int32s(_ field: Int, _ values: [Int32]) {
         guard !values.isEmpty else { return }
         let body = values.reduce(0) { $0 + WireSize.varint(UInt64(bitPattern: Int64($1))) }
@@ -135,7 +132,7 @@ package struct ProtoWriter: Sendable {
         }
     }
 
-    /// An embedded message; it is written even when empty, for presence has a meaning.
+    /// Writes an embedded message even if it is empty, because its presence is significant.
     package mutating func message(_ field: Int, _ message: some WireMessage) {
         let open = openMessage(field)
         message.encode(into: &self)
@@ -144,13 +141,10 @@ package struct ProtoWriter: Sendable {
 
     // MARK: messages whose length is known only at their end
 
-    /// Begins an embedded message; everything until `close` becomes its content.
+    /// Begins an embedded message; everything written until `close` becomes its content.
     ///
-    /// `close` may have to move that content: large answers with many levels are for `DeferredLengths`.
-    ///
-    /// - Parameters:
-    ///   - field: The number of the field that holds the message.
-    ///   - expectedBytes: A guess of its length, which saves moving the content in `close`.
+    /// `close` has to move the content if the length prefix differs in size from that of `expectedBytes`. Use
+    /// `DeferredLengths` for large, deeply nested responses.
     package mutating func openMessage(_ field: Int, expectedBytes: Int = 0) -> OpenMessage {
         let prefixBytes = WireSize.varint(UInt64(expectedBytes))
         append(exactly: WireSize.tag(field) + prefixBytes) { cursor in
@@ -162,7 +156,7 @@ package struct ProtoWriter: Sendable {
             start: bytes.count - prefixBytes, prefixBytes: prefixBytes, level: openMessages)
     }
 
-    /// Ends the innermost open message by filling in its length.
+    /// Closes the innermost open message by filling in its length.
     package mutating func close(_ open: OpenMessage) {
         precondition(open.level == openMessages, "level \(open.level) of \(openMessages) closed")
         openMessages -= 1
@@ -181,7 +175,7 @@ package struct ProtoWriter: Sendable {
         }
     }
 
-    /// Puts fields that are known late, such as a header, in front of what follows `position`.
+    /// Inserts fields that are known late, such as a header, at `position`.
     package mutating func insert(at position: Int, _ body: (inout ProtoWriter) -> Void) {
         var prefix = ProtoWriter(capacity: WireLimits.insertedBytesExpected)
         body(&prefix)

@@ -1,12 +1,11 @@
-// QueryMessages.swift: a question in SQL to one member, and its rows.
+// QueryMessages.swift: a SQL query to one member, and its result rows.
 // Belongs here: fields and their numbers. Never here: what SQL may read (Query/).
-// Source: own; no server of etcd has this service. Text is bytes on the wire: keys need not be UTF-8.
+// Source: Martlet's own; etcd has no such service. Text is sent as bytes, because keys need not be UTF-8.
 
-/// Asks for rows.
 package struct QueryRequest: FieldMessage, Hashable {
-    /// One statement.
+    /// A single SQL statement.
     package var sql = ""
-    /// Whether the member's own state will do; else it has to have everything that was acknowledged before.
+    /// True for a serializable read of the member's local state; false for a linearizable read.
     package var isLocal = false
 
     package static var empty: Self { Self() }
@@ -18,19 +17,18 @@ package struct QueryRequest: FieldMessage, Hashable {
     }
 }
 
-/// One value of a row.
 package enum QueryValue: Hashable, Sendable {
     case null
     case integer(Int64)
     case real(Double)
-    /// Text by SQLite's types; its bytes need not be UTF-8.
+    /// SQLite's TEXT type; the bytes need not be UTF-8.
     case text(Bytes)
     case blob(Bytes)
 }
 
-/// One message of the answer: the first has the names of the columns, and all have whole rows.
+/// One message of the response stream; it holds only whole rows, and the first message has the column names.
 package struct QueryPart: WireDecodable, Hashable {
-    /// Field numbers; a value stands under that of its type.
+    /// Field numbers; each value is encoded under the field number of its type.
     package enum Field {
         package static let column = 1
         package static let null = 2
@@ -41,7 +39,7 @@ package struct QueryPart: WireDecodable, Hashable {
     }
 
     package var columns: [String] = []
-    /// The values of all rows, one row behind the other.
+    /// The values of all rows, in row-major order.
     package var values: [QueryValue] = []
 
     package static var empty: Self { Self() }

@@ -2,7 +2,7 @@
 // Belongs here: as many fields as it looks at. Never here: writing them (the Responses files).
 // Source: etcd rpc.proto and kv.proto.
 
-/// An answer of which only the header counts.
+/// Any response, of which only the header is decoded.
 package struct ReceivedHeaderResponse: WireDecodable {
     package var header = ResponseHeader.empty
 
@@ -18,7 +18,6 @@ package struct ReceivedHeaderResponse: WireDecodable {
     }
 }
 
-/// The answer of Range.
 package struct ReceivedRangeResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var kvs: [WireKeyValue] = []
@@ -38,7 +37,6 @@ package struct ReceivedRangeResponse: WireDecodable {
     }
 }
 
-/// The answer of LeaseGrant.
 package struct ReceivedLeaseGrantResponse: WireDecodable {
     package var id: Int64 = 0
 
@@ -54,7 +52,6 @@ package struct ReceivedLeaseGrantResponse: WireDecodable {
     }
 }
 
-/// The answer of Txn.
 package struct ReceivedTxnResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var succeeded = false
@@ -62,7 +59,7 @@ package struct ReceivedTxnResponse: WireDecodable {
 
     package static var empty: Self { Self() }
 
-    /// The answer of one operation; `kvs` is empty unless it was a range.
+    /// The result of one operation; `kvs` is empty unless the operation was a range.
     package struct Operation: WireDecodable {
         package var kvs: [WireKeyValue] = []
 
@@ -93,7 +90,6 @@ package struct ReceivedTxnResponse: WireDecodable {
     }
 }
 
-/// One message of a watch.
 package struct ReceivedWatchResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var isCanceled = false
@@ -103,7 +99,6 @@ package struct ReceivedWatchResponse: WireDecodable {
 
     package static var empty: Self { Self() }
 
-    /// A change of one key.
     package struct Event: WireDecodable {
         package var isDelete = false
         package var kv = WireKeyValue()

@@ -1,15 +1,15 @@
-// ResponseHeader.swift: the header that most answers begin with.
-// Belongs here: its fields and bytes. Never here: which answer carries which (rules G4 to G6).
-// Source: etcd rpc.proto, ResponseHeader; it is field 1 of every answer that has one.
+// ResponseHeader.swift: the header that most responses begin with.
+// Belongs here: its fields and encoding. Never here: which response carries which header (rules G4 to G6).
+// Source: etcd rpc.proto, ResponseHeader; it is field 1 of every response that has a header.
 
-/// Who answered, and at which revision (etcd rpc.proto, ResponseHeader).
+/// Identifies the responding member and the revision (etcd rpc.proto, ResponseHeader).
 package struct ResponseHeader: Hashable, Sendable {
     package var clusterID: UInt64
     package var memberID: UInt64
     package var revision: Int64
     package var raftTerm: UInt64
 
-    /// Written out, for each answer needs one: `with` costs other modules a call of generic code.
+    /// Explicit because every response needs a header, and `with` costs other modules a call to generic code.
     package init(clusterID: UInt64, memberID: UInt64, revision: Int64, raftTerm: UInt64) {
         self.clusterID = clusterID
         self.memberID = memberID
@@ -17,21 +17,21 @@ package struct ResponseHeader: Hashable, Sendable {
         self.raftTerm = raftTerm
     }
 
-    /// Also the header of a nested transaction's answer: present and empty (rule G6).
+    /// Also the header of a nested transaction's response, which is present but empty (rule G6).
     package static var empty: Self { Self(clusterID: 0, memberID: 0, revision: 0, raftTerm: 0) }
 
-    /// The header of an answer inside a transaction: the revision alone (rule G6).
+    /// The header of a response inside a transaction, which has only the revision (rule G6).
     package static func inTxn(revision: Int64) -> ResponseHeader {
         .with { $0.revision = revision }
     }
 
-    /// The size of the header's content.
+    /// The encoded size without tag and length prefix.
     package var bodySize: Int {
         WireSize.uint64(1, clusterID) + WireSize.uint64(2, memberID)
             + WireSize.int64(3, revision) + WireSize.uint64(4, raftTerm)
     }
 
-    /// The size of the header as field 1 of an answer.
+    /// The encoded size including tag and length prefix.
     package var fieldSize: Int { WireSize.lengthDelimited(1, bodySize) }
 }
 
@@ -50,7 +50,7 @@ extension ResponseHeader: WireDecodable {
 }
 
 extension WireCursor {
-    /// Writes the header, whose content has `bodySize` bytes, as field 1, also when it is empty.
+    /// Writes the header as field 1, even if it is empty; `bodySize` must equal `header.bodySize`.
     @inline(__always)
     package mutating func header(_ header: ResponseHeader, bodySize: Int) {
         tag(1, .lengthDelimited)
@@ -63,7 +63,7 @@ extension WireCursor {
 }
 
 extension ProtoWriter {
-    /// Appends the header as field 1, also when it is empty.
+    /// Appends the header as field 1, even if it is empty.
     package mutating func header(_ header: ResponseHeader) {
         let bodySize = header.bodySize
         append(exactly: WireSize.lengthDelimited(1, bodySize)) { cursor in
@@ -71,7 +71,7 @@ extension ProtoWriter {
         }
     }
 
-    /// A whole answer that is a header and nothing more, such as that of Compact.
+    /// Writes a response that consists only of a header, such as CompactionResponse.
     package mutating func headerOnlyResponse(_ header: ResponseHeader) {
         self.header(header)
     }

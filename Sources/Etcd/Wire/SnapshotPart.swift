@@ -1,14 +1,14 @@
-// SnapshotPart.swift: a part of a snapshot as its receiver reads it.
-// Belongs here: fields and their numbers. Never here: writing it (MaintenanceResponses.swift), which borrows the bytes.
+// SnapshotPart.swift: decodes one chunk of a snapshot stream.
+// Belongs here: fields and their numbers. Never here: encoding from borrowed bytes (MaintenanceResponses.swift).
 // Source: etcd rpc.proto.
 
 /// One message of the stream (etcd rpc.proto, SnapshotResponse).
 package struct SnapshotPart: FieldMessage, Hashable {
-    /// Bytes that follow on this part, without the checksum.
+    /// The number of bytes that follow this part, excluding the checksum.
     package var remainingBytes: UInt64 = 0
-    /// Bytes of the file; in the last message the SHA-256 of all before.
+    /// A chunk of the file; in the last message, the SHA-256 of all earlier chunks.
     package var blob = Bytes()
-    /// Of the storage; empty from servers before 3.6.
+    /// The storage version; servers before 3.6 leave it empty.
     package var version = ""
 
     package static var empty: Self { Self() }
@@ -21,10 +21,10 @@ package struct SnapshotPart: FieldMessage, Hashable {
     }
 }
 
-/// `--martlet-snapshot-format`.
+/// The values of `--martlet-snapshot-format`.
 package enum SnapshotFormat: String, Sendable, CaseIterable {
     /// The database file of etcd, for etcdctl and etcdutl.
     case etcd
-    /// The store's own pages.
+    /// Martlet's own SQLite database file.
     case sqlite
 }

@@ -1,5 +1,5 @@
 // TxnRequest.swift: the request of KV.Txn with its compares and operations.
-// Belongs here: fields and their numbers. Never here: what a compare decides (rules T8 to T10).
+// Belongs here: fields and their numbers. Never here: evaluating compares (rules T8 to T10).
 // Source: etcd rpc.proto, TxnRequest and the messages inside it. Depth: WireLimits.nestedTxnsMax.
 
 /// Runs one of two lists of operations, chosen by compares (etcd rpc.proto, TxnRequest).
@@ -30,7 +30,7 @@ package struct TxnRequest: WireMessage, Hashable {
 
 /// One condition of a transaction (etcd rpc.proto, Compare).
 package struct Compare: WireMessage, Hashable {
-    /// How the stored value must relate to the given one; unknown numbers are kept (rule T9).
+    /// The comparison operator; unknown values are preserved (rule T9).
     package struct Result: RawRepresentable, Hashable, Sendable {
         package let rawValue: Int32
 
@@ -42,7 +42,7 @@ package struct Compare: WireMessage, Hashable {
         package static let notEqual = Result(rawValue: 3)
     }
 
-    /// Which attribute of the key is compared; unknown numbers are kept (rule T9).
+    /// The attribute of the key that is compared; unknown values are preserved (rule T9).
     package struct Target: RawRepresentable, Hashable, Sendable {
         package let rawValue: Int32
 
@@ -55,9 +55,9 @@ package struct Compare: WireMessage, Hashable {
         package static let lease = Target(rawValue: 4)
     }
 
-    /// The value to compare with: which member of `target_union` came, if any.
+    /// The value to compare with: the case of the oneof `target_union` that was set, if any.
     ///
-    /// It need not be the one `target` names; then the compare is against 0 or empty (rule T9).
+    /// If the case does not match `target`, the comparison is against 0 or the empty value (rule T9).
     package enum Operand: Hashable, Sendable {
         case none
         case version(Int64)
@@ -109,7 +109,7 @@ package struct Compare: WireMessage, Hashable {
 }
 
 extension TxnRequest {
-    /// Whether an encoded transaction has no operation that may write, told without its keys and values.
+    /// Whether all operations of an encoded transaction are ranges; does not decode keys or values.
     package static func isReadOnlyMessage(_ message: [UInt8]) -> Bool {
         do throws(WireError) {
             var reader = ProtoReader(message)
@@ -136,7 +136,7 @@ extension TxnRequest {
 
 /// One operation of a transaction (etcd rpc.proto, RequestOp).
 package enum RequestOp: WireMessage, Hashable {
-    /// No member was set: rule T7 answers it with "key not found".
+    /// No case of the oneof was set; the response is "key not found" (rule T7).
     case none
     case range(RangeRequest)
     case put(PutRequest)
@@ -145,7 +145,7 @@ package enum RequestOp: WireMessage, Hashable {
 
     package static var empty: Self { .none }
 
-    /// A member that comes again is merged with the former one; another member replaces it.
+    /// As in any protobuf oneof, a repeated case is merged and a different case replaces the previous one.
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
@@ -167,7 +167,7 @@ package enum RequestOp: WireMessage, Hashable {
             case 4:
                 var request = TxnRequest()
                 if case .txn(let previous) = self { request = previous }
-                self = .none  // so that the lists inside are extended in place, not copied
+                self = .none  // lets the arrays in `request` grow in place, without a copy
                 try reader.message(field, into: &request)
                 self = .txn(consume request)
             default: try reader.skip(field)

@@ -1,10 +1,10 @@
-// WatchRequest.swift: what a client says on a watch stream.
+// WatchRequest.swift: the messages that a client sends on a watch stream.
 // Belongs here: fields and their numbers. Never here: the state of watches (the Watch service).
 // Source: etcd rpc.proto, WatchRequest and the messages inside it.
 
 /// One message of a watch stream (etcd rpc.proto, WatchRequest).
 package enum WatchRequest: WireMessage, Hashable {
-    /// No member was set; etcd passes over such a message.
+    /// No case of the oneof was set; etcd ignores such a message.
     case none
     case create(WatchCreateRequest)
     case cancel(WatchCancelRequest)
@@ -12,14 +12,14 @@ package enum WatchRequest: WireMessage, Hashable {
 
     package static var empty: Self { .none }
 
-    /// A member that comes again is merged with the former one; another member replaces it.
+    /// As in any protobuf oneof, a repeated case is merged and a different case replaces the previous one.
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1:
                 var request = WatchCreateRequest()
                 if case .create(let previous) = self { request = previous }
-                self = .none  // so that the lists inside are extended in place, not copied
+                self = .none  // lets the arrays in `request` grow in place, without a copy
                 try reader.message(field, into: &request)
                 self = .create(request)
             case 2:
@@ -46,11 +46,10 @@ package enum WatchRequest: WireMessage, Hashable {
     }
 }
 
-/// Begins a watch (etcd rpc.proto, WatchCreateRequest).
+/// Creates a watch (etcd rpc.proto, WatchCreateRequest).
 package struct WatchCreateRequest: WireMessage, Hashable {
-    /// Numbers of `filters`; unknown ones are kept in the list, rule W9 ignores them later.
+    /// A value of `filters`; unknown values are preserved here and ignored later (rule W9).
     package static let filterNoPut: Int32 = 0
-    /// See `filterNoPut`.
     package static let filterNoDelete: Int32 = 1
 
     package var key = Bytes()
@@ -92,7 +91,7 @@ package struct WatchCreateRequest: WireMessage, Hashable {
     }
 }
 
-/// Ends a watch (etcd rpc.proto, WatchCancelRequest).
+/// Cancels a watch (etcd rpc.proto, WatchCancelRequest).
 package struct WatchCancelRequest: WireMessage, Hashable {
     package var watchID: Int64 = 0
 
@@ -112,7 +111,7 @@ package struct WatchCancelRequest: WireMessage, Hashable {
     }
 }
 
-/// Asks how far the watches of the stream are (etcd rpc.proto, WatchProgressRequest).
+/// Requests a progress notification for the stream (etcd rpc.proto, WatchProgressRequest).
 package struct WatchProgressRequest: EmptyWireMessage, Hashable {
     package static var empty: Self { Self() }
 }

@@ -1,8 +1,8 @@
-// WatchResponses.swift: the answers of a watch stream; an event is encoded once for all watchers.
-// Belongs here: fields and their order. Never here: which watcher gets what.
+// WatchResponses.swift: the responses of a watch stream; an event is encoded once for all watchers.
+// Belongs here: fields and their order. Never here: which watcher gets which events.
 // Source: etcd rpc.proto, WatchResponse; kv.proto, Event.
 
-/// Everything of a WatchResponse but its events (etcd rpc.proto, WatchResponse).
+/// All fields of a WatchResponse except its events (etcd rpc.proto, WatchResponse).
 package struct WatchResponseHead: Hashable, Sendable {
     package var header: ResponseHeader
     package var watchID: Int64
@@ -12,7 +12,6 @@ package struct WatchResponseHead: Hashable, Sendable {
     package var cancelReason = ""
     package var fragment = false
 
-    /// The size of the response without events.
     package var encodedSize: Int {
         header.fieldSize + WireSize.int64(2, watchID)
             + WireSize.uint64(3, created ? 1 : 0) + WireSize.uint64(4, canceled ? 1 : 0)
@@ -35,8 +34,7 @@ package struct EncodedEvent: Hashable, Sendable {
     /// Encodes an event.
     ///
     /// - Parameters:
-    ///   - type: A put or a delete; of a deleted key `kv` has only key and mod_revision (rule W8).
-    ///   - kv: The key as the event left it.
+    ///   - kv: The key after the event; for a delete, only key and mod_revision are set (rule W8).
     ///   - previous: The key before the event, for watchers that asked for it.
     package init(_ type: EventType, _ kv: KeyValueView, previous: KeyValueView?) {
         let kvSize = kv.bodySize
@@ -60,7 +58,7 @@ package struct EncodedEvent: Hashable, Sendable {
 }
 
 extension ProtoWriter {
-    /// Begins a WatchResponse; events may follow, and nothing ends it.
+    /// Begins a WatchResponse; add events with `appendEvent` (no closing call is needed).
     package mutating func beginWatchResponse(_ head: WatchResponseHead) {
         header(head.header)
         int64(2, head.watchID)
@@ -71,7 +69,6 @@ extension ProtoWriter {
         bool(7, head.fragment)
     }
 
-    /// Appends one event to a WatchResponse.
     package mutating func appendEvent(_ event: EncodedEvent) {
         append(encoded: event.field)
     }

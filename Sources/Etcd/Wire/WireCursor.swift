@@ -1,8 +1,8 @@
-// WireCursor.swift: raw writing into storage whose size was computed before, and those sizes.
+// WireCursor.swift: writes into preallocated memory, and computes the sizes to allocate.
 // Belongs here: bytes, tags and varints. Never here: growing of storage (ProtoWriter.swift).
 // Source: protobuf encoding. Invariant: position <= limit, checked on every write.
 
-/// A write position in memory that someone else owns, valid only inside the call that lent it.
+/// A write position in borrowed memory, valid only inside the closure that receives it.
 package struct WireCursor {
     private let base: UnsafeMutablePointer<UInt8>
     private let limit: Int
@@ -29,7 +29,7 @@ package struct WireCursor {
         let last = position &+ size &- 1
         var rest = value
         if size > 8 {
-            // Ids of members and clusters use all 64 bits and are part of every header.
+            // Fast path for member and cluster IDs, which use all 64 bits and are in every header.
             let low = WireCursor.spread(rest).littleEndian
             UnsafeMutableRawPointer(base + position).storeBytes(of: low, as: UInt64.self)
             position &+= 8
@@ -44,7 +44,7 @@ package struct WireCursor {
         position &+= 1
     }
 
-    /// The low 56 bits, seven in each byte, with the bit that says "more follows" set in all.
+    /// Spreads the low 56 bits over eight bytes, seven bits each, and sets every continuation bit.
     @inline(__always)
     private static func spread(_ value: UInt64) -> UInt64 {
         var x = (value & 0x0fff_ffff) | (value & 0x00ff_ffff_f000_0000) << 4
@@ -66,13 +66,13 @@ package struct WireCursor {
         position &+= source.count
     }
 
-    /// An int64 field, left out when it is 0.
+    /// Omits the field if the value is 0.
     @inline(__always)
     package mutating func int64(_ field: Int, _ value: Int64) {
         uint64(field, UInt64(bitPattern: value))
     }
 
-    /// A uint64 field, left out when it is 0.
+    /// Omits the field if the value is 0.
     @inline(__always)
     package mutating func uint64(_ field: Int, _ value: UInt64) {
         guard value != 0 else { return }
@@ -80,7 +80,7 @@ package struct WireCursor {
         varint(value)
     }
 
-    /// A bytes field, left out when it is empty.
+    /// Omits the field if the value is empty.
     @inline(__always)
     package mutating func bytes(_ field: Int, _ value: UnsafeRawBufferPointer) {
         guard !value.isEmpty else { return }
@@ -90,11 +90,11 @@ package struct WireCursor {
     }
 }
 
-/// How many bytes parts of a message take.
+/// Encoded sizes in bytes; `uint64`, `int64` and `bytes` return 0 for a default value, which is omitted.
 package enum WireSize {
     @inline(__always)
     package static func varint(_ value: UInt64) -> Int {
-        // Seven bits a byte; 9/64 is close enough to 1/7 to be exact for all 64 bit widths.
+        // Seven bits per byte; 9/64 is close enough to 1/7 to be exact for every width up to 64 bits.
         let bits = 64 &- (value | 1).leadingZeroBitCount
         return (bits &* 9 &+ 64) >> 6
     }
@@ -104,25 +104,22 @@ package enum WireSize {
         varint(UInt64(truncatingIfNeeded: field) << 3)
     }
 
-    /// A uint64 field, nothing when it is 0.
     @inline(__always)
     package static func uint64(_ field: Int, _ value: UInt64) -> Int {
         value == 0 ? 0 : tag(field) + varint(value)
     }
 
-    /// An int64 field, nothing when it is 0.
     @inline(__always)
     package static func int64(_ field: Int, _ value: Int64) -> Int {
         uint64(field, UInt64(bitPattern: value))
     }
 
-    /// A bytes field, nothing when it is empty.
     @inline(__always)
     package static func bytes(_ field: Int, _ count: Int) -> Int {
         count == 0 ? 0 : lengthDelimited(field, count)
     }
 
-    /// A field with a length prefix, also when the length is 0.
+    /// Includes the tag and length prefix even if `count` is 0.
     @inline(__always)
     package static func lengthDelimited(_ field: Int, _ count: Int) -> Int {
         tag(field) + varint(UInt64(count)) + count

@@ -1,8 +1,8 @@
-// WireError.swift: what can be wrong with bytes that claim to be a protobuf message.
-// Belongs here: faults of the encoding. Never here: faults of a request's meaning (ErrorMap.swift).
-// Source: protobuf wire format, proto3. A fault reaches one request or stream, never the process.
+// WireError.swift: errors from decoding a protobuf message.
+// Belongs here: encoding errors. Never here: errors in a request's meaning (ErrorMap.swift).
+// Source: protobuf wire format, proto3. An error fails one request or stream, never the process.
 
-/// Why a message could not be decoded; `offset` is the place in the whole message.
+/// A decoding error; `offset` is the byte offset in the top-level message.
 package enum WireError: Error, Equatable, Sendable {
     /// The message ends inside a field.
     case truncated(offset: Int)
@@ -12,9 +12,9 @@ package enum WireError: Error, Equatable, Sendable {
     case badFieldNumber(offset: Int)
     /// A wire type that proto3 does not use: groups (3, 4) and the unassigned 6 and 7.
     case badWireType(offset: Int, wireType: UInt8)
-    /// A known field came with another wire type than its declared one.
+    /// A known field has a wire type other than its declared one.
     case wrongWireType(field: UInt32, wireType: UInt8)
-    /// A length prefix points behind the end of its enclosing message.
+    /// A length prefix points past the end of its enclosing message.
     case badLength(offset: Int, length: UInt64)
     /// A string field holds bytes that are not UTF-8.
     case badUTF8(field: UInt32)
@@ -22,9 +22,9 @@ package enum WireError: Error, Equatable, Sendable {
     case tooDeep(offset: Int)
     /// The message holds more than `WireLimits.repeatedMessagesMax` compares and operations.
     case tooManyItems
-    /// A field came again after others; only writing as JSON, which needs them in order, minds.
+    /// A field reappeared after other fields; only the conversion to JSON rejects this.
     case outOfOrder(field: UInt32)
-    /// A member of a newer version forwarded a request of a kind that this one does not know.
+    /// A member with a newer version forwarded a kind of request that this version does not know.
     case unknownKind(UInt64)
 }
 

@@ -1,6 +1,5 @@
-// WireKeyValue.swift: a key with its value as a message that owns its bytes.
-// Belongs here: mvccpb.KeyValue, read and written. Never here: rows on their way to a client, which are lent
-// (KeyValueView.swift).
+// WireKeyValue.swift: a key-value message that owns its bytes.
+// Belongs here: decoding and encoding mvccpb.KeyValue. Never here: borrowed rows (KeyValueView.swift).
 // Source: etcd kv.proto, KeyValue.
 
 /// One version of a key (etcd kv.proto, KeyValue).
@@ -32,7 +31,7 @@ package struct WireKeyValue: WireMessage {
         withView { writer.keyValueRecord($0) }
     }
 
-    /// Lends it in the form that encoders take, without a copy.
+    /// Calls `body` with a borrowed view for the encoders, without copying.
     package func withView<Result>(_ body: (KeyValueView) -> Result) -> Result {
         key.withUnsafeBytes { key in
             value.withUnsafeBytes { value in

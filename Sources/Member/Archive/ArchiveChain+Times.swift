@@ -1,21 +1,20 @@
-// ArchiveChain+Times.swift: finds the revision of a time in one chain.
+// ArchiveChain+Times.swift: maps a wall-clock time to a revision within one chain.
 // Belongs here: the search. Never here: choosing among chains (Offline/Archive), recording times (Storage/History).
-// The times in file names only say where to look: the result rests on the times that the leaders recorded.
+// A label is the wall-clock second that a leader recorded for a revision. Times in file names are only search hints.
 
 package import Storage
 
 extension ArchiveChain {
-    /// The result of a search.
     package struct TimeLookupResult {
         package let lookup: TimeLookup
-        /// Whether nothing shows that the chain still had all changes at that time.
+        /// True if the chain is not known to contain every change up to the requested time.
         package let isAfterEnd: Bool
     }
 
-    /// The files that one search reads in each direction; beyond them the result is a wider range.
+    /// The maximum number of files that a search reads in each direction; past it, the result is a wider range.
     private static let readsMax = 64
 
-    /// The jumps that were recorded, or else those that the names of an older release show.
+    /// The recorded clock jumps; if there are none, as with an older release, jumps inferred from segment names.
     package var clockJumps: [ClockJump] {
         guard jumps.isEmpty else {
             let retracted = jumps.filter(\.isRetracted)
@@ -31,7 +30,7 @@ extension ArchiveChain {
 
     /// Finds the revision at the start of a second; nil if the chain starts later.
     ///
-    /// - Parameter jumps: its own and those of later chains.
+    /// - Parameter jumps: the clock jumps of this chain and of later chains.
     package func lookUp(
         _ second: Int64, jumps: [ClockJump], in store: any ArchiveStore
     ) throws(ArchiveError) -> TimeLookupResult? {
@@ -50,7 +49,7 @@ extension ArchiveChain {
         return TimeLookupResult(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
     }
 
-    /// Widens a range of labels until neither end is one that a clock showed twice.
+    /// Widens a range of labels until neither bound is a second that occurred twice because the clock jumped back.
     private static func withoutReversals(
         _ labels: ClosedRange<Int64>, _ jumps: [ClockJump]
     ) -> ClosedRange<Int64> {
@@ -63,7 +62,7 @@ extension ArchiveChain {
         return low...high
     }
 
-    /// The last revision with an earlier label, and the one before the first with this or a later label, if any.
+    /// Returns the last revision labeled before `second`, and the one before the first labeled `second` or later.
     private func bounds(
         atLabel second: Int64, in store: any ArchiveStore
     ) throws(ArchiveError) -> (earliest: Int64, latest: Int64?)? {
@@ -84,7 +83,7 @@ extension ArchiveChain {
         return (isKnown ? base.end.revision : 0, latest)
     }
 
-    /// Reads the segments at some positions until one has the wanted span.
+    /// Reads the segments at the given positions until `wanted` finds a span.
     private func search(
         _ positions: some Sequence<Int>, in store: any ArchiveStore,
         for wanted: ([ArchivedSpan]) -> ArchivedSpan?
@@ -104,12 +103,12 @@ extension ArchiveChain {
         return (nil, 0, true)
     }
 
-    /// Whether release b88ff637 wrote all of it.
+    /// Whether release b88ff637 wrote the whole chain.
     package func isOfOlderRelease(in store: any ArchiveStore) throws(ArchiveError) -> Bool {
         try WriterMark.read(of: name, in: store) == nil && origin?.isOrdered == false
     }
 
-    /// The second up to which its writer has confirmed that there was no later change; 0 if none has.
+    /// The second up to which the writer confirmed that the chain has every change; 0 if there is no confirmation.
     private func completeSecond(in store: any ArchiveStore) throws(ArchiveError) -> Int64 {
         guard let mark = try WriterMark.read(of: name, in: store), mark.hash == end?.hash else {
             return 0

@@ -1,39 +1,36 @@
-// ArchiveChain.swift: the files of one chain, and what their names say can be restored.
-// Belongs here: listing, and following the log by names. Never here: reading contents (ArchiveReplay.swift).
+// ArchiveChain.swift: the files of one chain, and the restorable range that their names imply.
+// Belongs here: listing, and following the log by file name. Never here: reading contents (ArchiveReplay.swift).
 // Segments may overlap: a deposed leader can finish an upload after its successor has continued the chain.
 
 internal import Storage
 
-/// The listing of one chain.
+/// The file listing of a chain: a contiguous log of one timeline, with its bases.
 package struct ArchiveChain {
     package let name: ChainName
     /// Oldest first.
     package let bases: [BaseName]
-    /// By their last entry.
+    /// Sorted by the index of their last entry.
     package let segments: [SegmentName]
-    /// The jumps of the clock that it has files of, with their retractions.
+    /// The clock jumps recorded in this chain, including retractions.
     var jumps: [ClockJump] = []
-    /// The manifest of its oldest base that can be read.
+    /// The manifest of the oldest readable base.
     package var origin: BaseManifest?
-    /// Without one: the member that has begun the chain as its own; 0 for the leaders.
+    /// If `origin` is nil, the ID of the member that started this chain as its own; 0 if the leaders write it.
     var claimant: UInt64 = 0
 
-    /// Revisions of which each can be restored, if the files are intact.
+    /// A range of revisions that can all be restored if the files are intact.
     package struct Window: Equatable {
         package let base: BaseName
         package let end: ArchivePosition
     }
 
-    /// The chains of an archive, in the order of their names.
     static func names(in store: any ArchiveStore) throws(ArchiveError) -> [ChainName] {
         try store.list("", after: "", before: nil).compactMap(ChainName.init)
     }
 
-    /// Lists them.
+    /// Lists the chains of a timeline, or of all timelines if `timeline` is nil.
     ///
-    /// - Parameters:
-    ///   - timeline: nil for all.
-    ///   - tailOnly: whether to leave out the segments before each chain's newest base.
+    /// - Parameter tailOnly: whether to omit the segments before each chain's newest base.
     package static func list(
         in store: any ArchiveStore, timeline: UInt64? = nil, tailOnly: Bool = false
     ) throws(ArchiveError) -> [ArchiveChain] {
@@ -43,12 +40,12 @@ package struct ArchiveChain {
         }
     }
 
-    /// The newest state that any of its files has.
+    /// The newest state in any segment or base of this chain.
     package var end: ArchivePosition? {
         [segments.last?.end, bases.last?.end].compactMap { $0 }.max { $0.index < $1.index }
     }
 
-    /// The segment that has the entry after an index.
+    /// The segment that contains entry `index + 1`.
     func segment(after index: UInt64) -> SegmentName? {
         segments[firstPosition(after: index)...].first { $0.first <= index + 1 }
     }
@@ -63,7 +60,7 @@ package struct ArchiveChain {
         return low
     }
 
-    /// Whether another segment ends at the same entry in another state.
+    /// Whether another segment ends at the same index with a different database hash.
     func isContradicted(_ segment: SegmentName) -> Bool {
         segments[firstPosition(after: segment.end.index - 1)...].prefix {
             $0.end.index == segment.end.index
@@ -76,14 +73,14 @@ package struct ArchiveChain {
         zip(segments, segments.dropFirst()).contains { $1.first <= $0.end.index }
     }
 
-    /// The newest state to which the log leads from a base; nil if it does not even complete the base.
+    /// The newest state reachable by replaying from `base`; nil if the log ends before the base is consistent.
     func reachableEnd(of base: BaseName) -> ArchivePosition? {
         var (index, end) = (base.start, base.end)
         while let next = segment(after: index) { (index, end) = (next.end.index, next.end) }
         return index >= base.end.index ? end : nil
     }
 
-    /// What can be restored, oldest first; there is more than one window if a file is missing.
+    /// The restorable ranges, oldest first; a missing file splits a range in two.
     package var windows: [Window] {
         var windows: [Window] = []
         for base in bases where windows.last.map({ base.start > $0.end.index }) ?? true {
@@ -92,7 +89,7 @@ package struct ArchiveChain {
         return windows
     }
 
-    /// Describes the file that should follow an index, whose name is not known in full.
+    /// Returns the error for a missing segment after `index`, whose full file name is unknown.
     package func missingSegment(after index: UInt64, in store: any ArchiveStore) -> ArchiveError {
         let folder = store.location + name.path + SegmentName.folder
         guard let next = segments.first(where: { $0.first > index }) else {
@@ -101,14 +98,13 @@ package struct ArchiveChain {
         return .missing(file: "\(folder)\(NumberedName.padded(next.first - 1))-*.log")
     }
 
-    /// Reads the manifest of a base.
     package func manifest(
         of base: BaseName, in store: any ArchiveStore
     ) throws(ArchiveError) -> BaseManifest {
         try ArchiveFile.read(name.path + BaseName.folder + base.text, from: store)
     }
 
-    /// The same; nil if it is missing or corrupt.
+    /// Reads the manifest of a base; returns nil if it is missing or corrupt.
     package func intactManifest(
         of base: BaseName, in store: any ArchiveStore
     ) throws(ArchiveError) -> BaseManifest? {
@@ -137,7 +133,7 @@ extension ArchiveChain {
         self.init(
             name: name, bases: bases,
             segments: try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init))
-        // After the log, because a jump is written before the times that it concerns.
+        // List jumps after segments, because a jump is written before the segments whose times it affects.
         jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
         for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }
         if origin == nil { claimant = try WriterMark.read(of: name, in: store)?.writer ?? 0 }

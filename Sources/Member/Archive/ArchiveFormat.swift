@@ -1,11 +1,11 @@
 // ArchiveFormat.swift: the contents of an archive's files.
 // Belongs here: the envelope and the messages. Never here: names (ArchiveNames.swift), replay.
-// Source: Documentation/Archive.md. This is a stored format: fields are only added, or the version rises.
+// Source: Documentation/Archive.md. This is a persistent format: any change but a new field needs a new version.
 
 package import Etcd
 internal import Storage
 
-/// Magic, version, a protobuf message, and a CRC-32C that also covers the file's path.
+/// The file envelope: magic, version, a protobuf message, and a CRC-32C that also covers the file's path.
 enum ArchiveFile {
     static let version: UInt8 = 1
     private static let magic = Array("MARTLET".utf8)
@@ -56,7 +56,7 @@ enum ArchiveFile {
 struct ArchivedEntry: FieldMessage {
     var index: UInt64 = 0
     var term: UInt64 = 0
-    /// It was committed no later than in this second.
+    /// An upper bound for the commit time, in seconds since 1970.
     var second: Int64 = 0
     var changes = Bytes()
 
@@ -70,7 +70,7 @@ struct ArchivedEntry: FieldMessage {
     }
 }
 
-/// Consecutive revisions that were made in one second.
+/// Consecutive revisions that were created in the same second.
 struct ArchivedSpan: FieldMessage {
     var first: Int64 = 0
     var last: Int64 = 0
@@ -85,14 +85,14 @@ struct ArchivedSpan: FieldMessage {
     }
 }
 
-/// The entries of a range of indexes, without those that change nothing, and the times of their revisions.
+/// A range of log entries, omitting those that change no pages, and the times of their revisions.
 struct ArchiveSegment: FieldMessage {
-    /// With as many spans, this stays below `WireLimits.repeatedMessagesMax`.
+    /// Keeps the entries plus an equal number of spans below `WireLimits.repeatedMessagesMax`.
     static let entriesMax = 30_000
 
     var entries: [ArchivedEntry] = []
     var spans: [ArchivedSpan] = []
-    /// The age of the archive when it was written, in milliseconds.
+    /// The archive's age (see ArchiveRetention.swift) when this segment was written, in milliseconds.
     var age: Int64 = 0
 
     static var empty: Self { Self() }
@@ -121,31 +121,31 @@ struct ArchivePart: FieldMessage {
     }
 }
 
-/// What a base consists of; it is written after all of its parts.
+/// The metadata of a base, written after all of its parts.
 package struct BaseManifest: FieldMessage {
     var pageCount: UInt64 = 0
     var partCount: UInt64 = 0
     /// The timeline that this one was restored from; 0 for none.
     package var parent: UInt64 = 0
     package var parentRevision: Int64 = 0
-    /// The member that keeps this chain as its own; 0 if the leaders write it.
+    /// The ID of the member that owns this chain; 0 if the leaders write it.
     var writer: UInt64 = 0
-    /// Whether the release that wrote it records predecessors and the age; b88ff637 does not.
+    /// Whether `predecessors` and `age` are recorded; false in manifests of release b88ff637.
     package var isOrdered = false
     var predecessors: [ChainEnd] = []
-    /// The age of the archive when it was completed, in milliseconds.
+    /// The archive's age when this base was completed, in milliseconds.
     var age: Int64 = 0
-    /// Whether its chain replaces one with changes that its writer does not have.
+    /// Whether this chain replaces a chain with changes that the writer does not have.
     var followsRollback = false
-    /// Whether neither its revision nor its name has a time that can be trusted.
+    /// True if neither the base's revision nor its file name has a trustworthy time.
     var isClockInDoubt = false
-    /// How many of the operators' requests for a base were made before it began.
+    /// The number of bases that operators had requested when this base began.
     var baseRequests: UInt64 = 0
-    /// Whether an operator has settled a conflict in favor of its timeline.
+    /// Whether an operator has resolved a conflict in favor of this timeline.
     var isConfirmed = false
-    /// The revision at which its copy began; 0 in those of b88ff637.
+    /// The revision at which copying began; 0 in manifests of release b88ff637.
     package var startRevision: Int64 = 0
-    /// The recovery point objective of its writer.
+    /// The writer's recovery point objective.
     package var rpoMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
@@ -166,18 +166,18 @@ package struct BaseManifest: FieldMessage {
         try fields.field(12, &rpoMilliseconds)
         try fields.field(13, &isConfirmed)
         try fields.field(14, &startRevision)
-        // Whatever a file says must leave room for arithmetic.
+        // Mask the value from the file, so that arithmetic on it cannot overflow.
         age &= 1 << 48 - 1
     }
 }
 
-/// Another chain, and the entry up to which it precedes the base that lists it.
+/// Names another chain, and the index up to which that chain precedes the base that lists it.
 struct ChainEnd: FieldMessage {
     var chain = ""
     var index: UInt64 = 0
-    /// Whether a copy of the cluster, or a test restore, wrote to it while the cluster ran.
+    /// Whether a clone of the cluster, or a test restore, wrote to that chain while the cluster was running.
     var isForeign = false
-    /// If so: the last of its revisions that is known to be the cluster's own; 0 for none.
+    /// If `isForeign`, the last revision in that chain known to come from this cluster; 0 for none.
     var ownRevision: Int64 = 0
 
     static var empty: Self { Self() }
@@ -190,15 +190,15 @@ struct ChainEnd: FieldMessage {
     }
 }
 
-/// Which process has last begun to write a chain; the only file that is ever replaced.
+/// Identifies the process that last claimed a chain; the only file that is ever overwritten.
 struct WriterMark: FieldMessage {
     static let name = "writer"
 
     var token: UInt64 = 0
-    /// If the writer has stopped: the database still had this hash in this second.
+    /// Set when the writer stops: the database still had this hash at `completeSecond`.
     var hash: UInt64 = 0
     var completeSecond: Int64 = 0
-    /// As in a manifest, for a chain that has none yet.
+    /// The value of `BaseManifest.writer`, for a chain that has no manifest yet.
     var writer: UInt64 = 0
 
     static var empty: Self { Self() }
@@ -210,7 +210,7 @@ struct WriterMark: FieldMessage {
         try fields.field(4, &writer)
     }
 
-    /// Nil if the chain has none; a corrupt one names no process.
+    /// Returns nil if the chain has no mark, and an empty mark if the file is corrupt.
     static func read(of chain: ChainName, in store: any ArchiveStore) throws(ArchiveError)
         -> WriterMark?
     {

@@ -1,7 +1,6 @@
-// ArchiveMonitor.swift: how far the archive lags, as any member can tell.
-// Belongs here: combining a member's own progress with what the writers report. Never here: sending reports, metrics
-// (Server/Backup).
-// The lag is the time since the archive was last known to be complete, so silence makes it grow.
+// ArchiveMonitor.swift: tracks the archive's lag on every member.
+// Belongs here: merging local progress with writers' reports. Never here: sending reports, metrics (Server/Backup).
+// The lag is the time since the archive was last known to be complete, so it grows when reports stop.
 
 package import Etcd
 internal import Storage
@@ -10,12 +9,12 @@ internal import Storage
 package struct ArchiveMonitor: Sendable {
     /// How often the leader and each writer report to the other members.
     package static let reportMilliseconds: UInt64 = 1000
-    /// A report stands for the present this long.
+    /// How long a report counts as current.
     private static let freshMilliseconds = 3 * reportMilliseconds
 
     private let member: UInt64
     private var reports: [(member: UInt64, progress: ArchiveProgress, received: Tick)] = []
-    /// The last that was heard from any writer, this member included.
+    /// The latest progress of any writer, including this member.
     private var known = ArchiveProgress.empty
     private var completeAt: Tick
     private var isWriter = false
@@ -23,12 +22,11 @@ package struct ArchiveMonitor: Sendable {
     private var leaderSendsNoReports = false
     /// Whether this member has the backup flags, or the cluster has recorded an archive.
     package private(set) var isExpected = false
-    /// Whether the leaders are expected to archive, and this member could not.
+    /// True if the cluster has recorded a backup location but this member has no backup flags.
     package private(set) var lacksFlags = false
 
     package init(member: UInt64, now: Tick) { (self.member, completeAt) = (member, now) }
 
-    /// Takes the report of another member.
     package mutating func receive(_ progress: ArchiveProgress, from sender: UInt64, now: Tick) {
         reports.removeAll { $0.member == sender || now.since($0.received) > Self.freshMilliseconds }
         reports.append((sender, progress, now))
@@ -38,9 +36,9 @@ package struct ArchiveMonitor: Sendable {
         completeAt = max(completeAt, Tick(milliseconds: now.milliseconds - lag))
     }
 
-    /// Notes that this member writes the archive.
+    /// Records that this member is writing the archive.
     ///
-    /// - Parameter moment: when its archive last had all changes; nil if not in this turn.
+    /// - Parameter moment: when the archive last had all changes; nil if not since this member became the writer.
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
         (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
@@ -48,11 +46,11 @@ package struct ArchiveMonitor: Sendable {
         if let moment { completeAt = max(completeAt, moment) }
     }
 
-    /// Notes that it does not.
+    /// Records that this member is not writing the archive.
     ///
     /// - Parameters:
-    ///   - record: the cluster's record if this member has no backup flags, and otherwise nil.
-    ///   - hash: of its database.
+    ///   - record: the cluster's archive record if this member has no backup flags, and otherwise nil.
+    ///   - hash: the hash of this member's database.
     package mutating func noteIdle(record: ArchiveRecord?, leader: UInt64, hash: UInt64, now: Tick)
     {
         lacksFlags = record?.location.isEmpty == false
@@ -61,12 +59,12 @@ package struct ArchiveMonitor: Sendable {
         if !isExpected || leaderSendsNoReports || known.hash == hash { completeAt = now }
     }
 
-    /// Whether a member is this one or has reported recently, which releases up to b88ff637 never do.
+    /// Whether `sender` is this member or has reported recently; releases up to b88ff637 never report.
     package func hasReports(from sender: UInt64, now: Tick) -> Bool {
         sender == member || freshReports(now).contains { $0.member == sender }
     }
 
-    /// Sets the objective that applies until a writer reports its own.
+    /// Sets the recovery point objective that applies until a writer reports its own.
     package mutating func assume(rpoMilliseconds: UInt64) {
         known.rpoMilliseconds = rpoMilliseconds
     }
@@ -76,7 +74,6 @@ package struct ArchiveMonitor: Sendable {
         reports.filter { now.since($0.received) <= Self.freshMilliseconds }
     }
 
-    /// The state of the archive now.
     package func progress(at now: Tick) -> ArchiveProgress {
         var progress = known
         progress.lagMilliseconds = now.since(completeAt)

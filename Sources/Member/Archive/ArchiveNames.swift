@@ -1,5 +1,5 @@
-// ArchiveNames.swift: the names of an archive's folders and files, which tell what each holds.
-// Belongs here: making and parsing them. Never here: contents (ArchiveFormat.swift).
+// ArchiveNames.swift: the names of an archive's folders and files, which encode metadata.
+// Belongs here: formatting and parsing names. Never here: contents (ArchiveFormat.swift).
 // Source: Documentation/Archive.md. A name parses only if it is exactly what Martlet would write, so no other file is
 // ever read or removed.
 
@@ -8,7 +8,7 @@ internal import Storage
 
 /// Names that consist of decimal numbers; the first has a fixed width, so that names sort by it.
 enum NumberedName {
-    /// What follows the name of a file that is still being written in a directory.
+    /// The suffix of a file that is still being written to a directory.
     static let unfinishedSuffix = ".part"
 
     static func padded(_ number: UInt64) -> String {
@@ -21,7 +21,7 @@ enum NumberedName {
             + suffix
     }
 
-    /// The numbers of a name; all but `wide` must leave room for arithmetic.
+    /// Parses a name's numbers; all but the one at index `wide` must be below 2^48, so that sums cannot overflow.
     static func parse(_ name: String, count: Int, _ suffix: String, wide: Int? = nil) -> [UInt64]? {
         let numbers = name.dropLast(suffix.count).split(separator: "-").compactMap { UInt64($0) }
         guard numbers.count == count, text(numbers, suffix) == name,
@@ -31,7 +31,7 @@ enum NumberedName {
     }
 }
 
-/// The folder of a chain: an unbroken log of one timeline, with the bases from which it can be replayed.
+/// The folder of a chain: a contiguous log of one timeline, with the bases from which it can be replayed.
 package struct ChainName: Equatable, Sendable {
     package let timeline: UInt64
     /// Seconds since 1970.
@@ -61,9 +61,9 @@ package struct ChainName: Equatable, Sendable {
 package struct ArchivePosition: Equatable, Sendable {
     package var index: UInt64
     package var hash: UInt64
-    /// That of the last whole batch.
+    /// The revision of the last complete batch.
     package var revision: Int64
-    /// When that revision was made, or else the last recorded time before it; 0 if there is none.
+    /// When `revision` was created, or else the last recorded time before it; 0 if there is none.
     package var second: Int64
 
     fileprivate var numbers: [UInt64] {
@@ -80,7 +80,7 @@ extension ArchivePosition {
     }
 }
 
-/// A file with consecutive log entries.
+/// The name of a file of consecutive log entries.
 package struct SegmentName: Equatable, Sendable {
     static let folder = "log/"
 
@@ -101,7 +101,7 @@ extension SegmentName {
     }
 }
 
-/// The manifest of a base: a copy of all pages, which is exact once the entries up to `end` are applied.
+/// The name of a base's manifest; a base copies all pages, and is consistent after replay up to `end`.
 package struct BaseName: Equatable, Sendable {
     static let folder = "base/"
 
@@ -109,7 +109,7 @@ package struct BaseName: Equatable, Sendable {
     let start: UInt64
     let nonce: UInt32
     package let end: ArchivePosition
-    /// The first second whose start can be restored from it.
+    /// The earliest time that can be restored from this base, in seconds since 1970.
     package let since: Int64
 
     var text: String {
@@ -129,7 +129,7 @@ extension BaseName {
     }
 }
 
-/// A file with consecutive pages of a base.
+/// The name of a file of consecutive pages of a base.
 struct PartName: Equatable {
     static let folder = "pages/"
 
@@ -149,7 +149,7 @@ extension PartName {
     }
 }
 
-/// A jump of the clock is a file without contents, and its retraction another, which sorts after it.
+/// A clock jump is stored as a file without payload; its retraction is a second file, which sorts after it.
 extension ClockJump {
     static let folder = "clock/"
 

@@ -5,7 +5,7 @@
 internal import Etcd
 package import Storage
 
-/// One replay into a file; confined to its thread.
+/// Replays an archive into a database file; confined to one thread.
 package final class ArchiveReplay {
     private static let twoWritersHint =
         ". A copy of the data directory may have been started with the same backup flags"
@@ -14,31 +14,30 @@ package final class ArchiveReplay {
     private let chain: ArchiveChain
     private let base: BaseName
     private let pages: PageReplay
-    /// The rest of the open segment, with the next entry last.
+    /// The unread entries of the current segment, in reverse order.
     private var entries: [ArchivedEntry] = []
     private var segment: SegmentName?
-    /// The last entry that was taken from a segment.
     private var lastReadIndex: UInt64
-    /// The batch that `peek` has assembled, or the parts of it so far.
+    /// The entries of the batch that `peek` is assembling or has assembled.
     private var batch: [ArchivedEntry] = []
     private var batchSummary: EntrySummary?
     private(set) var applied: UInt64
     private var expectedHash: UInt64
-    /// The revision of the file, once the base is complete.
+    /// The revision of the output file; valid once the base is complete.
     package private(set) var revision: Int64
     /// The newest revision whose hash was verified; nil until the base is complete.
     package private(set) var verifiedRevision: Int64?
-    /// Bytes of log files that were read.
+    /// The total size of the segments read so far.
     package private(set) var logBytes = 0
 
     /// A batch that has not been applied yet.
     package struct PendingBatch {
         package let header: StateHeader
-        /// It was committed no later than in this second.
+        /// An upper bound for the commit time, in seconds since 1970.
         package let second: Int64
     }
 
-    /// Takes a file, whose contents are replaced.
+    /// Overwrites the contents of `file`.
     package init(
         _ base: BaseName, of chain: ArchiveChain, in store: any ArchiveStore,
         into file: any DiskFile,
@@ -52,9 +51,9 @@ package final class ArchiveReplay {
         (expectedHash, revision) = (base.end.hash, base.end.revision)
     }
 
-    /// Copies the base, and applies the entries that make it exact.
+    /// Copies the base, and applies the entries that make it consistent.
     ///
-    /// - Parameter progress: gets the share of the pages that is done.
+    /// - Parameter progress: receives the fraction of pages copied.
     package func loadBase(progress: (Double) -> Void = { _ in }) throws(ArchiveError) {
         let manifest = try chain.manifest(of: base, in: store)
         for number in 0..<manifest.partCount {
@@ -88,14 +87,14 @@ package final class ArchiveReplay {
         try archiving { () throws(StorageError) in try pages.append(bytes) }
     }
 
-    /// The next whole batch; nil at the end of the chain.
+    /// Returns the next complete batch without applying it; nil at the end of the chain.
     package func peek() throws(ArchiveError) -> PendingBatch? {
         while batchSummary?.isContinued ?? true {
             guard let entry = try takeEntry() else { return nil }
             guard let summary = entry.changes.withUnsafeBytes({ EntrySummary($0) }) else {
                 throw corruption("entry \(entry.index) has no header")
             }
-            // The first entry of a new term voids the parts of a batch that was not finished (BatchParts).
+            // The first entry of a new term discards the parts of an unfinished batch (BatchParts).
             var isAbandoned = batch.last.map { $0.term != entry.term } ?? false
             #if SIMULATION
                 if ServerBug.replayKeepsAbandonedParts.isPlanted { isAbandoned = false }
@@ -162,7 +161,7 @@ package final class ArchiveReplay {
         verifiedRevision = revision
     }
 
-    /// Verifies the present state and writes all of it to the file; returns its hash.
+    /// Verifies the current state, writes it to the file and returns its hash.
     @discardableResult
     package func flush() throws(ArchiveError) -> UInt64 {
         try verify()

@@ -1,9 +1,9 @@
 // ArchiveRetention.swift: which files of a timeline are too old to keep.
 // Belongs here: that decision, and the order of removal. Never here: when it runs (Archiver+Bases.swift).
-// Source: Documentation/Archive.md, "Retention". The age of an archive is the time that the monotonic clocks of its
-// writers have counted, so no wall clock can shorten the period while there is space.
-// Invariant: a file goes only if a later base is whole, and wherever the removal stops, each remaining base has its
-// pages and its log.
+// Source: Documentation/Archive.md, "Retention". An archive's age is the time accumulated by its writers' monotonic
+// clocks, so a wrong wall clock cannot shorten the retention period unless the destination is full.
+// Invariant: a file is removed only if a later base is complete. If removal is interrupted at any point, every
+// remaining base still has its pages and its log.
 
 internal import Etcd
 internal import Storage
@@ -12,13 +12,13 @@ internal import Storage
 struct ArchiveRetention {
     let retentionSeconds: Int64
     let store: any ArchiveStore
-    /// The present, if the place is full: the period then ends now, and the times of the bases count too.
+    /// The current time, set if the destination is full; the period then ends now, and wall-clock times count too.
     var emergency: (age: Int64, second: Int64?)?
 
     /// The paths to remove, in order.
     ///
-    /// The period ends at the second newest base, so that a restore that runs at the old end of the window has a whole
-    /// generation to finish.
+    /// The period ends at the second newest base, so that a restore from the oldest end of the window has a whole
+    /// interval between bases in which to finish.
     ///
     /// - Parameters:
     ///   - current: the writer's newest chain that has a base.
@@ -34,11 +34,12 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
-            // The indexes of a superseded chain may be of a discarded history, so they say nothing about its siblings.
+            // A superseded chain's indexes may belong to a discarded history, so do not compare them with its
+            // siblings'.
             let candidates =
                 chain.name == current.name
                 ? chains : chains.filter(current.supersedes) + chains.filter(chain.supersedes)
-            // Checking a base can mean reading it, so the first is checked only if something depends on it.
+            // Checking a base can mean reading it, so check the first base only if it would replace another chain.
             let isFirstNeeded = candidates.contains {
                 Self.isReplaced($0, by: chain, from: first)
             }
@@ -60,7 +61,7 @@ struct ArchiveRetention {
         return paths
     }
 
-    /// Whether a chain has nothing that is newer than a base of another.
+    /// Whether `other` has nothing newer than `base` of `chain`, and so can be removed.
     private static func isReplaced(
         _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName
     ) -> Bool {
@@ -69,7 +70,7 @@ struct ArchiveRetention {
                 && other.end?.index ?? 0 < base.start
     }
 
-    /// The newest whole base that is older than the period, and so the oldest one that is needed.
+    /// The newest complete base older than the retention period, which is the oldest base to keep.
     private func newestExpiredBase(
         of chain: ArchiveChain, skipping count: Int, end: (age: Int64?, second: Int64)
     ) throws(ArchiveError) -> BaseName? {
@@ -93,7 +94,7 @@ struct ArchiveRetention {
         return nil
     }
 
-    /// The time from one label to the last, without the longest step, which may be a jump of the clock.
+    /// Wall-clock seconds from `labels[position]` to the last label, minus the longest step, a possible clock jump.
     private static func labeledSeconds(_ labels: [Int64], after position: Int) -> Int64 {
         var highest = labels[...position].max() ?? 0
         let steps = labels[(position + 1)...].map { label in
@@ -103,7 +104,7 @@ struct ArchiveRetention {
         return steps.reduce(0, +) - (steps.max() ?? 0)
     }
 
-    /// Whether a base has all of its pages, and the log that makes it exact.
+    /// Whether a base has all of its pages, and the log that makes it consistent.
     private func isComplete(
         _ base: BaseName, _ manifest: BaseManifest, of chain: ChainName, next: BaseName?
     ) throws(ArchiveError) -> Bool {
@@ -114,7 +115,7 @@ struct ArchiveRetention {
         let listed = ArchiveChain(
             name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
         guard listed.reachableEnd(of: base) != nil else { return false }
-        // Otherwise later bases stand in for this one.
+        // Read the contents only if the destination is full; otherwise later bases remain as a fallback.
         guard emergency != nil else { return true }
         do throws(ArchiveError) {
             for number in 0..<manifest.partCount {
@@ -132,7 +133,7 @@ struct ArchiveRetention {
         }
     }
 
-    /// The files that a base does not need; all of them for nil.
+    /// The chain's files that `base` does not need; all of its files if `base` is nil.
     private func files(of chain: ChainName, before base: BaseName?) throws(ArchiveError) -> [String]
     {
         func matchingPaths(
@@ -150,7 +151,7 @@ struct ArchiveRetention {
             + matchingPaths(PartName.folder, below: start) { PartName($0) != nil }
             + matchingPaths(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
             + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) }) { name in
-                // A jump can put later times in doubt too.
+                // Keep a jump that still affects times at or after the base.
                 guard var jump = ClockJump(name: name) else { return false }
                 jump.isRetracted = false
                 return base.map { !jump.affects($0.since) } ?? true

@@ -1,28 +1,28 @@
 // ArchiveStore.swift: the interface to the directory or bucket that holds an archive.
-// Belongs here: what such a place must provide, and how it fails. Never here: names and formats (ArchiveNames.swift).
+// Belongs here: the required operations and their errors. Never here: names and formats (ArchiveNames.swift).
 
 package import Storage
 
-/// Files by their path below the archive's root; confined to one thread.
+/// Stores files by path relative to the archive's root; confined to one thread.
 package protocol ArchiveStore: AnyObject {
     /// The root, for messages; it ends with a slash.
     var location: String { get }
-    /// The names in a folder in ascending order, limited to those between two others.
+    /// Lists the names in a folder that sort strictly between `after` and `before`, in ascending order.
     ///
     /// - Parameters:
     ///   - folder: empty, or with a slash at its end. A missing folder has no names.
     ///   - before: nil for no upper limit.
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String]
     func read(_ path: String) throws(ArchiveError) -> [UInt8]
-    /// A file's name if the file exists, followed by the later names in its folder.
+    /// Lists the names in a folder that sort at or after `name`.
     func names(from name: String, in folder: String) throws(ArchiveError) -> [String]
-    /// Creates a folder, where that means anything.
+    /// Creates a folder; does nothing in stores that have no real folders.
     func createFolder(_ path: String) throws(ArchiveError)
-    /// Stores a file durably; readers see all of it or nothing.
+    /// Stores a file durably and atomically.
     ///
     /// - Throws: `missing` if its folder is gone.
     func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError)
-    /// Removes a file, or an empty folder if the path ends with a slash; a missing one is no error.
+    /// Removes a file, or an empty folder if the path ends with a slash; a missing path is not an error.
     func remove(_ path: String) throws(ArchiveError)
 }
 
@@ -38,11 +38,10 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     case corrupt(file: String, reason: String)
     /// The directory or the bucket failed.
     case unavailable(String)
-    /// It has no space.
+    /// The directory or the bucket is out of space.
     case full(String)
     /// The local database or scratch file failed.
     case storage(StorageError)
-    /// The member is stopping.
     case stopped
 
     package var description: String {
@@ -55,7 +54,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
         }
     }
 
-    /// Whether one file is at fault, so that others may still be usable.
+    /// Whether the error affects only one file, so that other files may still be usable.
     package var isFileError: Bool {
         switch self {
         case .missing, .corrupt: true
@@ -64,7 +63,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Runs a piece of Storage for the archive.
+/// Runs `body` and wraps a `StorageError` in `ArchiveError.storage`.
 package func archiving<Result>(
     _ body: () throws(StorageError) -> Result
 ) throws(ArchiveError) -> Result {

@@ -10,13 +10,13 @@ extension Archiver {
     private static let baseAgeSecondsMax: Int64 = 86_400
     private static let baseRetryMilliseconds: UInt64 = 8000
     private static let removalsPerStep = 8
-    /// Failed steps are seconds apart, and nothing else can be done until there is space.
+    /// Larger, because failed steps are seconds apart and nothing else can proceed until space is freed.
     private static let removalsPerFailure = 1000
     private static let rpoIntervalsPerCheck: UInt64 = 10
 
     // MARK: age
 
-    /// Counts the age of the archive on from what a chain has recorded last; the time since then is not counted.
+    /// Resumes counting the archive's age from the last value in `chain`; time since that value is not counted.
     func continueAge(of chain: ArchiveChain?, at context: StepContext) throws(ArchiveError) {
         guard ageOrigin == nil || chain != nil && chain?.end?.hash != ownEnd?.position.hash else {
             return
@@ -39,14 +39,14 @@ extension Archiver {
         ageOrigin.map { $0.age + context.clocks.monotonic - $0.monotonic } ?? 0
     }
 
-    /// The first second that a base completed now can restore, whether or not a recent jump of the clock was right.
+    /// The earliest second that a base completed now can restore, whether or not a recent clock jump was correct.
     private func firstRestorableSecond(at context: StepContext) -> Int64 {
         min(max(second, context.clocks.second), 1 << 47) + 1
     }
 
     // MARK: bases
 
-    /// Looks for the files of the newest base now and then: a place takes uploads although somebody has removed them.
+    /// Periodically checks that the newest base still exists, because uploads succeed even after it was deleted.
     func checkBase(now: Tick) throws(ArchiveError) {
         let last = chain?.baseCheckedAt ?? now
         chain?.baseCheckedAt = last
@@ -63,7 +63,7 @@ extension Archiver {
         }
     }
 
-    /// A base bounds the time of a restore, and lets retention remove what is before it.
+    /// A new base bounds the restore time, and lets retention remove older files.
     private func startBaseIfDue(at context: StepContext) throws(ArchiveError) {
         guard let open = chain, open.upload == nil else { return }
         let (requests, state) = (try record().baseRequests, pages.committedState)
@@ -76,7 +76,7 @@ extension Archiver {
                 isRequested || open.logBytesSinceBase >= bytesMax
                     || abs(firstRestorableSecond(at: context) - base.since) >= ageMax
             else { return }
-            // An operator has said which cluster the archive belongs to.
+            // An operator's request for a base resolves a conflict in favor of this cluster.
             if isRequested, try checkForConflicts(now: context.now), chain?.hasConflict == true {
                 try startChain(at: context, followsRollback: true)
                 chain?.isConfirmed = true
@@ -88,7 +88,7 @@ extension Archiver {
         let chains = try ArchiveChain.list(in: store, tailOnly: true)
         manifest.predecessors = try predecessors(among: chains)
         manifest.followsRollback = open.followsRollback
-        // Retention removes the base that first said so.
+        // Carry the flag forward, because retention removes the base that first recorded it.
         manifest.isConfirmed =
             open.isConfirmed
             || chains.contains {
@@ -99,9 +99,9 @@ extension Archiver {
         chain?.logBytesSinceBase = 0
     }
 
-    /// Writes the next file of a base; true if there is more to do at once.
+    /// Writes the next file of a base; returns true if more work is ready.
     ///
-    /// If the chain has a base already, a failure delays only the new one, and not the log.
+    /// If the chain already has a base, a failure delays only the new base, not the archiving of the log.
     func attemptBase(at context: StepContext) throws(ArchiveError) -> Bool {
         guard context.now >= nextPart else { return false }
         do throws(ArchiveError) {
@@ -124,7 +124,7 @@ extension Archiver {
         let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
         chain?.upload = upload
         guard let rate = settings.bytesPerSecond else { return true }
-        // Time that was spent waiting for the next poll counts, up to one poll.
+        // Credit up to one poll interval of idle time to the rate limit.
         let start = max(
             nextPart.milliseconds,
             now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
@@ -136,7 +136,7 @@ extension Archiver {
         guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
-        // An empty directory takes the place of one that is unmounted, and would take the manifest alone.
+        // If the volume was unmounted, the manifest would be written to the empty mount point without its parts.
         guard try ownsChain(claiming: true) else {
             suspend()
             return true
@@ -166,13 +166,13 @@ extension Archiver {
 
     // MARK: retention
 
-    /// Removes a few obsolete files; true if there are more, which after a failure wait for the next base.
+    /// Removes a few obsolete files and returns whether more remain; after a failure they wait for the next base.
     func removeObsoleteFiles() -> Bool {
         guard chain?.base != nil else { return false }
         return remove(count: Self.removalsPerStep, emergency: nil)
     }
 
-    /// Lets retention run although nothing can be written, because that may be for lack of space.
+    /// Runs retention after a failed write, because the cause may be lack of space.
     func removeAfterFailure(_ error: ArchiveError, at context: StepContext) {
         #if SIMULATION
             if ArchiveBug.fullPlaceNeverPruned.isPlanted { return }

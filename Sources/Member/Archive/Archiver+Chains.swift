@@ -1,4 +1,4 @@
-// Archiver+Chains.swift: which chain a writer continues, when it starts one, and how it notices other writers.
+// Archiver+Chains.swift: which chain a writer continues, when it starts one, and how it detects other writers.
 // Belongs here: those decisions. Never here: comparing a chain with the log (ChainResumption.swift), the order of
 // chains (ChainOrder.swift).
 
@@ -15,7 +15,7 @@ extension Archiver {
         "the archive has changes that this member lacks: its data directory is an older copy, or a copy of it was "
         + "started with the same backup flags"
 
-    /// Continues the newest chain of this timeline, or starts one; does neither while that is not yet clear.
+    /// Continues the newest chain of this timeline or starts a new one; does nothing until it can tell which is right.
     func resume(at context: StepContext) throws(ArchiveError) {
         let record = try record()
         guard record.timeline != 0 else { return }
@@ -29,10 +29,10 @@ extension Archiver {
                 + "check that the place is mounted, and the same for all members"
             report(.gap(after: nil, reason: reason))
         }
-        // A chain without a base is given up, and what made its writer start it is found again here.
+        // Ignore chains without a base; the condition that started such a chain is detected again below.
         let heads = chains.heads.filter { !$0.bases.isEmpty }
         var own = heads.filter { $0.writer == settings.member }
-        // Older releases did not record the writer, so of several such chains no member knows its own.
+        // Older releases did not record the writer, so adopt such a chain only if there is exactly one.
         let unclaimed = heads.filter { $0.origin?.isOrdered == false }
         if own.isEmpty, unclaimed.count == 1 { own = unclaimed }
         let candidates =
@@ -51,7 +51,7 @@ extension Archiver {
                 return
             case .uncommitted: return
             case .ahead where !context.isSoleVoter:
-                // Other members may have continued a chain that they share since an older release.
+                // A chain from an older release may be shared, and other members may have extended it, so wait longer.
                 let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
                 let since = context.hasLeader ? aheadSince ?? context.now : context.now
                 aheadSince = since
@@ -63,8 +63,8 @@ extension Archiver {
             case .released: gap = gap ?? (end.revision, false)
             }
         }
-        // If the recorded chain still leads to this state, then either this cluster or the writer that replaced that
-        // chain is a copy, and only an operator can tell which.
+        // If the recorded chain still leads to this member's state, then either this cluster or the writer that
+        // replaced that chain is a clone, and only an operator can tell which.
         var contested: [ChainName] = []
         if gap?.isRollback == true,
             let recorded = chains.first(where: { $0.name.text == record.chain }),
@@ -76,7 +76,7 @@ extension Archiver {
         }
         try startChain(at: context, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
-        // A process that has written the chain has met a copy, and a member with a chain of its own may only lag.
+        // Not a rollback if this process wrote the chain (a clone extended it), or if a per-member writer may just lag.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
             settings.member == 0 || context.isSoleVoter
         {
@@ -91,10 +91,10 @@ extension Archiver {
     }
 
     private func resume(_ found: ArchiveChain, with tail: LogTail) throws(ArchiveError) {
-        // Somebody may have removed one, and the chains of older releases lack the last.
+        // A folder may have been deleted, and chains of older releases have no folder for clock jumps.
         for folder in ChainName.folders { try store.createFolder(found.name.path + folder) }
         var opened = OpenChain(tail: tail, jumps: found.jumps)
-        // What the chain lacks has waited already, with the member that wrote it before.
+        // Upload at once: the missing entries have already been buffered by the previous writer.
         opened.bufferedSince = Tick(milliseconds: 0)
         opened.logBytesSinceBase = found.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
         let newest = found.bases.last
@@ -119,7 +119,7 @@ extension Archiver {
     }
 
     func startChain(at context: StepContext, followsRollback: Bool) throws(ArchiveError) {
-        // Each failed attempt would leave another empty folder.
+        // Reuse the name after a failure; otherwise each attempt would leave another empty folder.
         let timeline = try record().timeline
         let name = unstartedChain ?? ChainName(timeline: timeline, created: second, nonce: nonce())
         unstartedChain = name
@@ -137,9 +137,9 @@ extension Archiver {
         report(.started(name))
     }
 
-    /// Whether the chain still ends where this member left it; asked before each upload.
+    /// Whether the chain still ends where this member left it; checked before each upload.
     ///
-    /// The token makes that two requests, as long as no other process has written to the chain.
+    /// While the chain's mark holds this process's token, the check costs only two requests.
     ///
     /// - Throws: `missing` if the chain is gone.
     func ownsChain(claiming: Bool) throws(ArchiveError) -> Bool {
@@ -153,8 +153,8 @@ extension Archiver {
         else { return false }
         let mark = try WriterMark.read(of: name, in: store)
         if isClaimed, mark?.token == token {
-            // A place that was put back from a copy has the token too, and so has a process that was reverted to a
-            // snapshot of its memory.
+            // The token also matches if the destination was restored from a copy, or if this process was reverted to a
+            // memory snapshot, so check the last segment too.
             guard let last = chain?.tail.lastSegment?.text else { return true }
             let names = try store.names(from: last, in: name.path + SegmentName.folder)
             guard names.first == last else {
@@ -167,7 +167,7 @@ extension Archiver {
         // Chains of older releases have no mark before the first claim.
         guard mark != nil || !isClaimed else { throw missing }
         chain?.isClaimed = false
-        // First, so that whoever writes after the listing below finds this token.
+        // Claim before listing, so that any process that writes after the listing sees this token.
         if claiming {
             try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
         }
@@ -177,7 +177,7 @@ extension Archiver {
         return found.end.map { ($0.index, $0.hash) == (end.index, end.hash) } ?? true
     }
 
-    /// Looks at the place after an upload.
+    /// After an upload, checks for a missing base and for conflicting writers.
     func checkDestination(at context: StepContext) throws(ArchiveError) {
         try checkBase(now: context.now)
         if try mayHaveConflicts(now: context.now), try !checkForConflicts(now: context.now),
@@ -188,14 +188,14 @@ extension Archiver {
         }
     }
 
-    /// Listing all chains is expensive, so unless there is a new one, those that have ended are looked at rarely.
+    /// Listing the files of all chains is expensive, so repeat it only rarely unless the set of chains has changed.
     private func mayHaveConflicts(now: Tick) throws(ArchiveError) -> Bool {
         guard let (names, seen) = chain?.neighbors else { return true }
         return try ArchiveChain.names(in: store) != names
             || names.count > 1 && now.since(seen) >= Self.conflictCheckMilliseconds
     }
 
-    /// Notes whether another writer has a chain beside this one; false if one has replaced it.
+    /// Records whether another writer has a concurrent chain; returns false if this member's chain was superseded.
     @discardableResult
     func checkForConflicts(now: Tick) throws(ArchiveError) -> Bool {
         #if SIMULATION
@@ -209,7 +209,7 @@ extension Archiver {
         if !conflicts.isEmpty, chain?.hasConflict == false { report(.conflict(conflicts)) }
         chain?.hasConflict = !conflicts.isEmpty
         let successors = chains.filter { $0.supersedes(own) }
-        // Another writer may be at work: on its first base, or in a chain that this one has replaced.
+        // Another writer may still be active: writing its first base, or writing to a chain that this chain replaced.
         let isPending = chains.contains { $0.bases.isEmpty && !own.supersedes($0) }
         let isSettled = successors.isEmpty && !isPending && own.origin?.followsRollback != true
         chain?.neighbors = isSettled ? (chains.map(\.name), now) : nil

@@ -1,12 +1,11 @@
-// Archiver+Predecessors.swift: what a new base records of the other chains in the place.
-// Belongs here: which of them it follows, and which have another writer's changes. Never here: what readers make of
-// that (ChainOrder.swift).
+// Archiver+Predecessors.swift: what a new base records about the other chains in the archive.
+// Belongs here: which chains it follows, and which hold foreign changes. Never here: ordering (ChainOrder.swift).
 
 internal import Etcd
 internal import Storage
 
 extension Archiver {
-    /// The entries for a base that begins now.
+    /// Computes `BaseManifest.predecessors` for a base that begins now.
     func predecessors(among chains: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
         guard let chain else { return [] }
         let others = chains.filter { $0.name != chain.name }
@@ -28,7 +27,7 @@ extension Archiver {
                 guard other.writer == settings.member || other.origin?.isOrdered == false else {
                     continue
                 }
-                // A chain that is written beside this one is a copy's.
+                // A chain that is written concurrently with this chain belongs to a clone of the cluster.
                 if let own, !other.bases.isEmpty, other.origin?.isOrdered == true {
                     end.isForeign = !own.supersedes(other)
                 }
@@ -40,12 +39,12 @@ extension Archiver {
         return ends
     }
 
-    /// The last revision of a chain that is known to be this cluster's; nil unless another writer has made some.
+    /// Returns the last revision of `other` known to come from this cluster; nil if `other` has no foreign revisions.
     ///
-    /// A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else that came
-    /// after that chain, or after the start, is not this cluster's.
+    /// A rollback requires a restart, and leaves no chain that ends in this member's history. So changes written after
+    /// `former`, or after this process started, come from another cluster.
     ///
-    /// - Parameter former: the chain that this process has written before.
+    /// - Parameter former: the chain that this process wrote previously.
     private func ownRevision(of other: ArchiveChain, former: ArchiveChain?) throws(ArchiveError)
         -> Int64?
     {
@@ -63,7 +62,7 @@ extension Archiver {
             let isLater = former != nil || other.latestSecond > settings.startSecond
             return isLater ? inherited?.ownRevision ?? 0 : nil
         }
-        // Another member's chain, which that member's copy may have continued.
+        // This is another member's chain, which a clone of that member may have continued.
         guard let own = ownEnd?.position, let end = other.end else { return nil }
         switch try ChainResumption(other.name, endingAt: end, state: pages.committedState, log: log)
         {

@@ -1,29 +1,28 @@
 // Archiver.swift: continuous backup: decides what is written to the archive next.
-// Belongs here: its state, and when segments are due. Never here: chains (+Chains), bases and retention (+Bases),
-// threads, clocks and retries (Server/Backup, the simulator).
-// Source: Documentation/Archive.md. It reads only what is committed, and the replica never waits for it.
+// Belongs here: its state, and when segments are due. Never here: chains (Archiver+Chains.swift), bases and retention
+// (Archiver+Bases.swift), threads, clocks and retries (Server/Backup, the simulator).
+// Source: Documentation/Archive.md. The archiver reads only committed state, and the replica never waits for it.
 
 package import Etcd
 internal import Raft
 package import Storage
 
-/// How an archive is written.
 package struct ArchiverSettings: Sendable {
     /// The recovery point objective.
     package var rpoMilliseconds: UInt64
     package var retentionSeconds: Int64
-    /// How fast a base is written; nil for no limit.
+    /// The rate limit for writing a base; nil for no limit.
     package var bytesPerSecond: Int64?
-    /// The place, as commands are told to open it.
+    /// The archive's location, in the form that command-line tools accept.
     package var destination = ""
-    /// This member's ID if it writes a chain of its own; 0 if the leaders write one in turn.
+    /// This member's ID if it writes its own chain; 0 if successive leaders write a shared chain.
     package var member: UInt64 = 0
     /// When this process started, in seconds since 1970.
     package var startSecond: Int64 = 0
-    // Lower in tests and in the simulator only.
+    // Only tests and the simulator lower these sizes.
     var segmentBytes = 4 << 20
     var partPages = ArchivePart.pagesMax
-    /// Less log than this never makes a base due.
+    /// The minimum amount of log since the last base that triggers a new base.
     var logBytesPerBaseMin = 256 << 20
 
     package init(rpoMilliseconds: UInt64, retentionSeconds: Int64, bytesPerSecond: Int64? = nil) {
@@ -31,36 +30,36 @@ package struct ArchiverSettings: Sendable {
         self.bytesPerSecond = bytesPerSecond
     }
 
-    /// How often the log is looked at.
+    /// How often the log is polled.
     package var pollMilliseconds: UInt64 { min(max(1, rpoMilliseconds / 10), 1000) }
-    /// How long a change is buffered; the rest of the objective is for noticing it and for the upload.
+    /// How long a change is buffered; the rest of the RPO is left for polling and uploading.
     var bufferMilliseconds: UInt64 { rpoMilliseconds * 6 / 10 }
 }
 
-/// What an operator should know.
+/// An event to report to the operator.
 package enum ArchiveEvent: Equatable {
     case resumed(ChainName, revision: Int64)
     case started(ChainName)
-    /// Revisions after this one cannot be restored until the next base is complete; nil if it is not known.
+    /// Revisions after `after` (nil if unknown) cannot be restored until the next base is complete.
     case gap(after: Int64?, reason: String)
-    /// These chains are written beside this member's.
+    /// Other writers are writing these chains concurrently with this member's chain.
     case conflict([ChainName])
     case wroteSegment(revision: Int64, byteCount: Int)
     case wroteBase(revision: Int64, byteCount: Int)
-    /// A base that was due could not be written, while the chain has an older one.
+    /// Writing a new base failed, but the chain still has an older base.
     case baseFailed(ArchiveError)
     case removalFailed(ArchiveError)
 }
 
 /// Writes a member's committed changes to an archive; confined to one thread.
 package final class Archiver {
-    /// The circumstances of one step.
+    /// The time and Raft status at the start of a step.
     package struct StepContext {
         let now: Tick
         let clocks: ClockReading
         /// Whether this member is the only voter, so that it can neither lag nor be deposed.
         let isSoleVoter: Bool
-        /// Without one, this member cannot know whether it lags.
+        /// Without a leader, this member cannot know whether it lags.
         let hasLeader: Bool
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
@@ -76,61 +75,61 @@ package final class Archiver {
     let report: (ArchiveEvent) -> Void
     private let reader: LoopStore
     private var generator: SeededGenerator
-    /// Tells this process from every other writer, also from one that has a copy of its data directory.
+    /// Distinguishes this process from every other writer, including one with a copy of its data directory.
     let token: UInt64
     private var clock = RevisionClock()
-    /// The time of this step, in seconds since 1970; nil while the clock is in doubt.
+    /// The time of this step, in seconds since 1970; nil while the wall clock is not trusted.
     private(set) var trustedSecond: Int64?
-    /// The same by the clock as it was last trusted.
+    /// `trustedSecond`, or else an estimate based on the last trusted reading of the clock.
     private(set) var second: Int64 = 0
-    /// The chain that this member writes; nil between turns.
+    /// The chain being written; nil while this member is not the writer.
     var chain: OpenChain?
     var aheadSince: Tick?
-    /// When the oldest change was made that the chain lacked at the start of this turn, until it has caught up.
+    /// The time of the oldest change that the chain lacked when this member resumed it; nil once caught up.
     var behindSince: Int64?
     /// The name of a chain that could not be started yet.
     var unstartedChain: ChainName?
-    /// The last state that this process has written to a chain, or found there to be its own.
+    /// The last state that this process wrote to a chain, or found there and verified against its own log.
     var ownEnd: (chain: ChainName, position: ArchivePosition)?
-    /// Whether the chain has log under this process's token that this process does not remember writing.
+    /// Whether the chain has segments under this process's token that this process does not remember writing.
     var mayBeReverted = false
-    /// When this process found that the cluster's data had been rolled back; 0 if it has not.
+    /// When this process detected a rollback of the cluster's data, in seconds since 1970; 0 if it has not.
     var rollbackSecond: Int64 = 0
-    /// The cluster's chain whose absence has been reported.
+    /// The chain that has already been reported as missing.
     var missingChain: String?
-    /// The age of the archive at a reading of the monotonic clock, in milliseconds.
+    /// The archive's age and the monotonic time at which it had that age, both in milliseconds.
     var ageOrigin: (age: Int64, monotonic: Int64)?
     var nextPart = Tick(milliseconds: 0)
     var isRetentionDue = false
-    /// Paths to remove, with the next one last.
+    /// Paths to remove, in reverse order.
     var obsolete: [String] = []
-    /// When all that was committed could last be restored; nil if not since this member's turn began.
+    /// When the archive last had every committed change; nil if not since this member became the writer.
     package private(set) var completeAt: Tick?
 
-    /// What a writer knows of its chain.
+    /// The writer's state for its current chain.
     struct OpenChain {
         var tail: LogTail
         /// The newest usable base.
         var base: BaseName?
         var baseCheckedAt: Tick?
         var upload: BaseUpload?
-        /// Whether something has happened that can make a base due.
+        /// Whether `startBaseIfDue` needs to run again.
         var mayNeedBase = false
         var logBytesSinceBase = 0
         var bufferedSince: Tick?
-        /// How many of the operators' requests for a base `base` has served.
+        /// The number of operator requests for a base that `base` satisfies.
         var baseRequests: UInt64 = 0
-        /// The jumps of the clock that the chain has files of.
+        /// The clock jumps already stored in the chain.
         var jumps: [ClockJump] = []
-        /// Whether this process has put its token into the chain.
+        /// Whether this process has written its token to the chain's `WriterMark`.
         var isClaimed = false
-        /// Whether it replaces a chain with changes that this member does not have.
+        /// Whether this chain replaces a chain with changes that this member does not have.
         var followsRollback = false
-        /// The chains that its first base must not supersede.
+        /// The chains that this chain's first base must not supersede.
         var contested: [ChainName] = []
-        /// Whether an operator's request has started it, to settle a conflict.
+        /// Whether an operator's request started this chain to resolve a conflict.
         var isConfirmed = false
-        /// The chains of the place at the last search for rivals; nil if the next upload has to search again.
+        /// The archive's chains at the last conflict check; nil if the next upload must check again.
         var neighbors: (names: [ChainName], seen: Tick)?
         var hasConflict = false
 
@@ -148,12 +147,12 @@ package final class Archiver {
         token = generator.next() | 1
     }
 
-    /// The oldest entry that the log should keep: all of them until the chain's end is known.
+    /// The oldest index that the log should keep; 0 (keep everything) until the chain's end is known.
     package var firstNeededIndex: UInt64 {
         chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
     }
 
-    /// What the other members are told, less the writer; the lag is only that from before this turn.
+    /// The report for other members, without `writer`; its lag covers only the backlog from a previous writer.
     package var progress: ArchiveProgress {
         .with { progress in
             progress.rpoMilliseconds = settings.rpoMilliseconds
@@ -166,9 +165,9 @@ package final class Archiver {
         }
     }
 
-    /// The request that brings the cluster's record up to date; nil if it is.
+    /// The request that updates the cluster's archive record; nil if the record is up to date.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        // Not only after the new base, because operators run an undo just after a rollback.
+        // Record a rollback without waiting for the new base, because operators run an undo right after a rollback.
         if rollbackSecond > record.rollbackSecond {
             var request = ArchiveRequest(.recordRollback)
             request.rollbackSecond = rollbackSecond
@@ -185,9 +184,9 @@ package final class Archiver {
     /// Forgets the chain, because another member writes it now.
     package func suspend() { (chain, aheadSince, completeAt, obsolete) = (nil, nil, nil, []) }
 
-    /// Does a bounded piece of work, also after an error; true if there is more to do at once.
+    /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
     ///
-    /// - Parameter isLast: whether the member's turn ends, so that only the buffered log is written, at once.
+    /// - Parameter isLast: whether this member stops being the writer; the step then only flushes the buffered log.
     package func step(at context: StepContext, isLast: Bool = false) throws(ArchiveError) -> Bool {
         trustedSecond = clock.evaluate(context.clocks).second
         second = trustedSecond ?? clock.estimate(context.clocks)
@@ -210,7 +209,7 @@ package final class Archiver {
         }
     }
 
-    /// Records that the chain has every change up to now; for the stop of a member that alone can make any.
+    /// Records that the chain has every change up to now; called when a sole voter stops.
     package func confirmEnd(at context: StepContext) throws(ArchiveError) {
         guard context.isSoleVoter, let chain, chain.base != nil,
             chain.tail.end.hash == pages.committedState.databaseHash,
@@ -222,7 +221,7 @@ package final class Archiver {
 
     // MARK: the log
 
-    /// Buffers new entries, and writes them if that is due; true if more are waiting.
+    /// Buffers new entries and writes a segment if one is due; returns true if more entries are waiting.
     private func archiveLog(at context: StepContext, isUrgent: Bool) throws(ArchiveError) -> Bool {
         var committed = pages.committedState.index
         #if SIMULATION
@@ -238,7 +237,7 @@ package final class Archiver {
         if !isEmpty {
             let since = chain?.bufferedSince ?? context.now
             chain?.bufferedSince = since
-            // An operator waits for a check or a base.
+            // Write at once if an operator is waiting for a check or a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
                 isUrgent || isRequested || isContiguous == false || chain?.upload?.hasAllParts == true
@@ -275,7 +274,7 @@ package final class Archiver {
         report(.wroteSegment(revision: tail.end.revision, byteCount: byteCount))
     }
 
-    /// Archives the jumps of the clock that the chain lacks, before any time that they put in doubt.
+    /// Writes the clock jumps that the chain lacks; must run before any time that they affect is written.
     func writeJumps() throws(ArchiveError) {
         guard let (name, known) = chain.map({ ($0.name, $0.jumps) }) else { return }
         let jumps = try reading { (connection) throws(StorageError) in
@@ -301,13 +300,13 @@ package final class Archiver {
         }
     }
 
-    /// The cluster's record; its timeline is 0 if there is no database yet.
+    /// The cluster's archive record; its timeline is 0 if there is no database yet.
     func record() throws(ArchiveError) -> ArchiveRecord {
         guard pages.committedState.pageCount > 0 else { return .empty }
         return try reading(ArchiveRecord.init(storedOn:))
     }
 
-    /// The newest recorded time at or before a revision, and whether it is that revision's own.
+    /// The newest recorded time at or before `revision`, and whether it was recorded for that very revision.
     func label(of revision: Int64) throws(ArchiveError) -> (second: Int64, isExact: Bool) {
         let span = try reading { (connection) throws(StorageError) in
             try RevisionTimes(connection: connection).span(atOrBefore: revision)

@@ -1,12 +1,12 @@
 // BaseUpload.swift: copies all pages to the archive, one part at a time.
 // Belongs here: reading and writing parts, and the manifest. Never here: when a base is due (Archiver+Bases.swift).
-// Each part is read from the newest committed state, so a slow bucket pins nothing. The log of the period makes the
-// copy exact (Storage's PageReplay).
+// Each part is read from the newest committed state, so a slow bucket pins no old page versions. Replaying the entries
+// committed during the upload makes the copy consistent (Storage's PageReplay).
 
 internal import Etcd
 internal import Storage
 
-/// A base under way.
+/// A base whose upload is in progress.
 struct BaseUpload {
     private let chain: ChainName
     private let start: ArchivePosition
@@ -17,7 +17,7 @@ struct BaseUpload {
     /// The state from which the last part was read.
     private(set) var end: StoreState
     private(set) var byteCount = 0
-    /// What the writer records of it; `finish` adds the counts.
+    /// The manifest to write; `finish` adds the counts.
     var manifest: BaseManifest
 
     /// - Parameter start: where the chain's log ends now.
@@ -60,9 +60,9 @@ struct BaseUpload {
     /// Writes the manifest, once the chain's log has all changes up to `end`.
     ///
     /// - Parameters:
-    ///   - logEnd: the last entry of that log, which is before `end` if the entries between change nothing.
-    ///   - second: when the revision of `end` was made.
-    ///   - since: the first second that it can restore.
+    ///   - logEnd: the last index of the chain's log; it is before `end` if the entries in between change nothing.
+    ///   - second: when the revision of `end` was created.
+    ///   - since: the earliest second that can be restored from this base.
     func finish(
         logEnd: UInt64, second: Int64, since: Int64,
         in store: any ArchiveStore

@@ -1,19 +1,18 @@
-// ChainOrder.swift: which chains of an archive have replaced which others.
-// Belongs here: that relation, for writers and for restores alike. Never here: what follows from it (Archiver+Chains,
-// Offline/Archive).
+// ChainOrder.swift: which chains of an archive supersede which others.
+// Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Offline/Archive).
 // Source: Documentation/Archive.md, "The order of chains". Each base lists the chains that its writer saw and where
-// they ended. A chain that has grown since was written at the same time, whatever the clocks say.
+// they ended. A chain that has grown since then was written concurrently, regardless of wall-clock times.
 
 internal import Storage
 
 extension ArchiveChain {
-    /// Clocks of members differ, so chains count as concurrent only if they overlap for longer than this.
+    /// To allow for clock skew, chains count as concurrent only if they overlap for longer than this.
     private static let overlapSecondsMin: Int64 = 2
 
-    /// The member that writes it with `--martlet-backup-from=member`; 0 for the leaders.
+    /// The ID of the member that writes this chain with `--martlet-backup-from=member`; 0 if the leaders write it.
     package var writer: UInt64 { origin?.writer ?? claimant }
 
-    /// Whether this chain began after another had ended.
+    /// Whether this chain began after `other` had ended.
     package func supersedes(_ other: ArchiveChain) -> Bool {
         guard name != other.name, !bases.isEmpty else { return false }
         #if SIMULATION
@@ -24,21 +23,21 @@ extension ArchiveChain {
         case (let seen?, _): return seen
         case (nil, _?): return false
         case (nil, nil):
-            // An older release wrote this one, or one of them was not in the place when the other began.
+            // Neither chain lists the other: an older release wrote this chain, or one was absent when the other began.
             guard !isSibling(of: other), !overlaps(other) else { return false }
             let hasOneLog = name.timeline == other.name.timeline && origin?.isOrdered == true
             return hasOneLog ? position > other.position : recency > other.recency
         }
     }
 
-    /// Nil if its writer did not know the other chain.
+    /// Whether `other` has not grown since this chain's writer listed it; nil if the writer did not list it.
     fileprivate func hasSeenEnd(of other: ArchiveChain) -> Bool? {
         origin?.predecessors.first { $0.chain == other.name.path }.map {
             $0.index >= other.end?.index ?? 0
         }
     }
 
-    /// Whether the two are copies of one history, by different members.
+    /// Whether the two chains hold the same timeline, written by different members.
     package func isSibling(of other: ArchiveChain) -> Bool {
         name.timeline == other.name.timeline && writer != other.writer
     }
@@ -48,29 +47,29 @@ extension ArchiveChain {
             > max(name.created, other.name.created)
     }
 
-    /// The latest time that its names show.
+    /// The later of the chain's creation time and the time of its last change.
     package var latestSecond: Int64 { max(end?.second ?? 0, name.created) }
 
-    /// The order by the log, which holds within one history.
+    /// A sort key by log index, valid only within one timeline.
     fileprivate var position: (UInt64, Int64, UInt32) {
         (end?.index ?? 0, name.created, name.nonce)
     }
 
-    /// The order by the clocks: by the last change, because a deposed leader may start a chain on an old state.
+    /// A sort key by the time of the last change, not of creation: a deposed leader may start a chain on old state.
     private var recency: (Int64, UInt64, Int64, UInt32) {
         (latestSecond, end?.index ?? 0, name.created, name.nonce)
     }
 }
 
 extension [ArchiveChain] {
-    /// Those that no other has replaced; the one with the longest log comes first.
+    /// The chains that no other chain supersedes, longest log first.
     package var heads: [ArchiveChain] {
         let heads = filter { chain in !contains { $0.supersedes(chain) } }
-        // Wrong clocks can make the chains of an older release supersede each other in a circle.
+        // With wrong clocks, the chains of an older release can supersede each other in a cycle.
         return (heads.isEmpty ? self : heads).sorted { $0.position > $1.position }
     }
 
-    /// The heads, and then the others by the number of chains that replaced them.
+    /// The chains sorted by how many other chains supersede them, so that the heads come first.
     package var newestFirst: [ArchiveChain] {
         map { chain in (chain: chain, successors: count { $0.supersedes(chain) }) }
             .sorted {
@@ -79,13 +78,13 @@ extension [ArchiveChain] {
             }.map(\.chain)
     }
 
-    /// The last revision of a chain that belongs to the newest history; nil if no other writer is known to have any.
+    /// The last revision of `chain` that belongs to the newest history; nil if it has no known foreign revisions.
     ///
     /// The chains must be in the order of `newestFirst`.
     package func ownRevision(of chain: ArchiveChain) -> Int64? {
         var marks: [ChainEnd] = []
         for later in prefix(while: { $0.name != chain.name }) {
-            // A copy takes the cluster for the foreign writer.
+            // Ignore the marks of a clone's chain, because a clone regards the real cluster as the foreign writer.
             guard !marks.contains(where: { $0.chain == later.name.path && $0.ownRevision == 0 })
             else { continue }
             marks += later.origin?.predecessors.filter(\.isForeign) ?? []
@@ -93,14 +92,14 @@ extension [ArchiveChain] {
         return marks.filter { $0.chain == chain.name.path }.map(\.ownRevision).min()
     }
 
-    /// The timeline from which another was restored, and at which revision; nil if none is known.
+    /// The timeline from which `timeline` was restored, and at which revision; nil if none is known.
     package func parent(of timeline: UInt64) -> (id: UInt64, revision: Int64)? {
         lazy.filter { $0.name.timeline == timeline }.compactMap(\.origin).first.flatMap {
             $0.parent == 0 ? nil : ($0.parent, $0.parentRevision)
         }
     }
 
-    /// A timeline and its ancestors, each with its last revision that belongs to the first one's history.
+    /// Returns `timeline` and its ancestors, each with its last revision that is part of `timeline`'s history.
     package func lineage(of timeline: UInt64) -> [(id: UInt64, revision: Int64)] {
         var lineage = [(id: timeline, revision: Int64.max)]
         while let last = lineage.last, let parent = parent(of: last.id),
@@ -116,9 +115,9 @@ extension [ArchiveChain] {
         lineage(of: one).last?.id == lineage(of: other).last?.id
     }
 
-    /// The chains of unrelated clusters that were in the place before a timeline and its relatives.
+    /// The chains of unrelated clusters that were in the archive before `timeline` and its relatives.
     ///
-    /// That timeline may have been bootstrapped empty by mistake, unless an operator has confirmed it since.
+    /// They suggest that `timeline` was bootstrapped empty by accident, unless an operator has confirmed it since.
     package func unrelatedChains(to timeline: UInt64) -> [ArchiveChain] {
         let relatives = filter { areRelated($0.name.timeline, timeline) }
         return filter { other in
@@ -132,7 +131,7 @@ extension [ArchiveChain] {
         }
     }
 
-    /// The heads with a base that were written at the same time as a chain, and are not copies of its history.
+    /// The heads with a base that were written concurrently with `chain` and are not its siblings.
     package func conflictingChains(of chain: ArchiveChain) -> [ArchiveChain] {
         heads.filter {
             $0.name != chain.name && !$0.bases.isEmpty && !$0.supersedes(chain)

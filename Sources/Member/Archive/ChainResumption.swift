@@ -1,5 +1,5 @@
-// ChainResumption.swift: whether a member can continue a chain that it, or another member, has written.
-// Belongs here: comparing the chain's end with the local log. Never here: what follows from it (Archiver+Chains.swift).
+// ChainResumption.swift: whether a member can continue an existing chain.
+// Belongs here: comparing the chain's end with the local log. Never here: acting on the result (Archiver+Chains.swift).
 
 internal import Etcd
 internal import Raft
@@ -12,12 +12,12 @@ enum ChainResumption {
     case uncommitted
     /// The member's log ends before the chain: it lags, or its cluster was rolled back.
     case ahead
-    /// The member has released the entries that follow the chain.
+    /// The member's log no longer has the entries that follow the chain.
     case released
-    /// The member had another database at that index.
+    /// The member's database had a different hash at the chain's last index.
     case diverged
 
-    /// Entries without pages that are passed over in the search for the hash at an index.
+    /// The maximum number of entries without page changes to skip when searching for the hash at an index.
     private static let skippedEntriesMax: UInt64 = 64
 
     init(
@@ -46,7 +46,7 @@ enum ChainResumption {
         self = summary.databaseHash == end.hash ? .continues(tail) : .diverged
     }
 
-    /// The newest entry with pages at or before an index; nil if the log does not have it.
+    /// Summarizes the newest entry with page changes at or before `index`; nil if the log does not have it.
     private static func summary(
         at index: UInt64, in log: LogStore
     ) throws(ArchiveError) -> EntrySummary? {

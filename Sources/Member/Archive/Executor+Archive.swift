@@ -1,13 +1,13 @@
 // Executor+Archive.swift: the cluster's record of its archive, in the replicated state.
 // Belongs here: reading and changing it. Never here: writing the archive (Archiver.swift).
-// It changes with a new chain or on an operator's request, never with the archive's progress: each change has to be
-// archived in turn, and an idle cluster must write nothing.
+// The record changes with a new chain or on an operator's request, never with the archive's progress: each change would
+// itself have to be archived, and an idle cluster must write nothing.
 
 package import Etcd
 package import Storage
 
 extension ArchiveRecord {
-    /// Reads the record of a database; that of the cluster from which it was restored does not count.
+    /// Reads the record from a database, ignoring a record inherited through a restore from another timeline.
     package init(storedOn connection: Connection) throws(StorageError) {
         let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
         let stored = try MetaTable(connection: connection).bytes(.archive).flatMap(

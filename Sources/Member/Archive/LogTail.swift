@@ -1,27 +1,27 @@
 // LogTail.swift: the committed entries that a chain does not have yet.
-// Belongs here: reading them from the log, and writing them as a segment. Never here: when (Archiver.swift).
+// Belongs here: reading them from the log, and writing them as a segment. Never here: scheduling (Archiver.swift).
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
-/// The end of a chain, and what is buffered for its next segment.
+/// The end of a chain, and the entries buffered for its next segment.
 struct LogTail {
     let chain: ChainName
     /// Where the chain's files end.
     private(set) var end: ArchivePosition
-    /// The last file that was written from here.
+    /// The last segment that this value wrote.
     private(set) var lastSegment: SegmentName?
-    /// The last entry that was read from the log.
+    /// The index of the last entry read from the log.
     private(set) var cursor: UInt64
     private var entries: [ArchivedEntry] = []
     private var byteCount = 0
-    /// The state that the last buffered entry leads to, or `end`.
+    /// The state after the last buffered entry; `end` if the buffer is empty.
     private var newest: ArchivePosition
-    /// Whether the last entry that was kept may be an unfinished part of a batch.
+    /// Whether the last entry that was buffered or archived may be part of an unfinished batch.
     private var isInBatch: Bool
 
-    /// - Parameter cursor: an index up to which no entry after `end` has changed anything.
+    /// - Parameter cursor: the index after which reading starts; entries between `end` and it must change nothing.
     init(chain: ChainName, end: ArchivePosition, cursor: UInt64, isInBatch: Bool = false) {
         (self.chain, self.end, self.cursor) = (chain, end, cursor)
         (newest, self.isInBatch) = (end, isInBatch)
@@ -33,14 +33,14 @@ struct LogTail {
         byteCount >= bytesMax || entries.count >= ArchiveSegment.entriesMax
     }
 
-    /// Notes that retention has removed a file, so that its absence is no gap.
+    /// Records that retention removed a file, so that its absence is not reported as a gap.
     mutating func forget(removed path: String) {
         if lastSegment.map({ chain.path + SegmentName.folder + $0.text }) == path {
             lastSegment = nil
         }
     }
 
-    /// Buffers durable entries up to an index, or until the buffer is full; false if the log has lost the next one.
+    /// Buffers durable entries through `last` or until full; returns false if the log no longer has the next entry.
     mutating func collect(
         from log: LogStore, through last: UInt64, bytesMax: Int, clock: Int64
     ) throws(ArchiveError) -> Bool {

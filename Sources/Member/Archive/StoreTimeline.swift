@@ -9,7 +9,7 @@ package struct StoreTimeline: Equatable, Sendable {
     package let id: UInt64
     /// The timeline that this one was restored from; 0 for none.
     package let parent: UInt64
-    /// The revision at which it left its parent.
+    /// The revision at which this timeline branched from its parent.
     let parentRevision: Int64
 
     /// Reads the timeline of a database; nil if its cluster has never had a leader.
@@ -21,7 +21,7 @@ package struct StoreTimeline: Equatable, Sendable {
         parentRevision = try meta.value(.parentRevision) ?? 0
     }
 
-    /// A digest, because members prove with the incarnation that they have the cluster's data.
+    /// Hashes the incarnation, which must stay secret: members use it to prove that they have the cluster's data.
     package static func id(ofIncarnation incarnation: Int64) -> UInt64 {
         let digest = SHA256()
         digest.update(Array("timeline \(incarnation)".utf8))

@@ -1,52 +1,49 @@
-// AccessTable.swift: what each RPC needs of its caller once calls are checked: the one table for all of them.
-// Belongs here: one line for each method. Never here: what keys a request names (KeyAccess.swift).
-// Source: Rules.md A6, A8, A9, by the newest releases of etcd. No `default`: a new
-// method does not compile before it has its line.
+// AccessTable.swift: the permission that each RPC requires when authentication is enabled.
+// Belongs here: one rule for each method. Never here: which keys a request accesses (KeyAccess.swift).
+// Source: Rules.md A6, A8, A9, as in the newest etcd. The switch has no `default`, so every new method needs a rule.
 
 internal import Calls
 package import Etcd
 
-/// What a method needs of its caller.
+/// What a method requires of its caller.
 package enum AccessRequirement: Equatable, Sendable {
-    /// Nothing: it is how one logs in, or says no more than that the server lives.
+    /// No authentication, as for logins and health checks.
     case nothing
-    /// That it is a user.
+    /// Any authenticated user.
     case user
     /// The role "root".
     case root
-    /// The role "root", or that it asks about itself.
+    /// The role "root", unless the caller asks about its own user or one of its own roles.
     case rootOrOwn
     /// Permissions on the keys that the request names, or that are attached to its lease.
     case keys
-    /// That of the action of an alarm request: `user` to list, `root` to change.
+    /// Depends on the alarm request's action: `user` to list, `root` to change.
     case alarm
 }
 
-/// Who checks what a method needs.
+/// Where and when access is checked.
 package enum AccessStage: Equatable, Sendable {
-    /// The member that was asked, as soon as the request comes; only for methods that read nothing of the store.
+    /// On the receiving member, when the request arrives; only for methods that do not read the store.
     case onArrival
-    /// The member that was asked, after it has pinned the state that it reads.
+    /// On the receiving member, after it has pinned the state to read.
     case onReading
-    /// Both: on arrival, so that a caller without permission causes no work, and again on the state that is read.
+    /// On arrival, so that a caller without permission causes no work, and again on the state that is read.
     case onArrivalAndReading
-    /// The leader, in the order of the log, against the state the request is carried out on.
+    /// On the leader, in log order, against the state on which the request executes.
     case onExecution
 }
 
-/// One line of the table.
 package struct AccessRule: Equatable, Sendable {
     package let requirement: AccessRequirement
     package let stage: AccessStage
 }
 
 extension Method {
-    /// What the method needs of its caller, and who checks it.
     package var access: AccessRule {
         switch self {
         case .range, .rangeStream, .changes: AccessRule(requirement: .keys, stage: .onReading)
         case .put, .deleteRange: AccessRule(requirement: .keys, stage: .onExecution)
-        // One that only reads is checked like a range.
+        // A read-only transaction is checked like a range.
         case .txn: AccessRule(requirement: .keys, stage: .onExecution)
         case .compact, .format, .archive: AccessRule(requirement: .root, stage: .onExecution)
         case .watch: AccessRule(requirement: .keys, stage: .onReading)
@@ -69,16 +66,16 @@ extension Method {
         case .userGet, .roleGet: AccessRule(requirement: .rootOrOwn, stage: .onReading)
         case .authStatus, .authenticate: AccessRule(requirement: .nothing, stage: .onArrival)
         case .healthCheck, .healthWatch, .healthList: AccessRule(requirement: .nothing, stage: .onArrival)
-        // They are calls of others, each made with the caller's own credentials and checked as such.
+        // These are built from other RPCs, each of which is checked with the caller's credentials.
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             AccessRule(requirement: .nothing, stage: .onArrival)
         }
     }
 
-    /// What a unary call ends with, or a stream, whose client's deadline passes first.
+    /// The error for a call or stream whose client deadline expires.
     ///
-    /// Go's client repeats a call that ends by "context deadline exceeded" while it still has time by its own
-    /// clock. So that is said, as by etcd, only of what changes nothing.
+    /// Go's client retries after "context deadline exceeded" if its own clock shows time left. So, as in etcd, that
+    /// error is used only for calls that change nothing.
     package var deadlineError: EtcdError {
         switch self {
         case .unlock, .proclaim, .resign: .timeout

@@ -1,6 +1,6 @@
-// AuthCommand.swift: the changes of the auth tables, as they go through the log.
+// AuthCommand.swift: the replicated commands that change the auth tables.
 // Belongs here: the list. Never here: what each does (Executor+Auth.swift).
-// Source: etcdserverpb.Auth; passwords are hashed before they come here (Rules.md A14).
+// Source: etcdserverpb.Auth; passwords are hashed before a command is created (Rules.md A14).
 
 package import Etcd
 
@@ -19,7 +19,7 @@ package enum AuthCommand: Sendable {
     case revokePermission(AuthRoleRevokePermissionRequest)
     case login(LoginRequest)
 
-    /// The RPC that asks for it.
+    /// The RPC that issues this command.
     var method: Method {
         switch self {
         case .enable: .authEnable

@@ -1,65 +1,62 @@
-// AuthLimits.swift: the bounds of users, roles, logins and of what is kept about them.
-// Belongs here: numbers with their reason. Never here: user settings (Settings).
+// AuthLimits.swift: limits on users, roles, logins and their caches and queues.
+// Belongs here: limits and their reasons. Never here: user settings (Settings).
 
 package enum AuthLimits {
-    /// Users; a change of any reads all of them anew, at about 1 us each.
+    /// Changing any user reloads all users, at about 1 us each.
     static let usersMax = 100_000
-    /// Roles.
     static let rolesMax = 100_000
-    /// Roles of one user.
     static let rolesPerUserMax = 10_000
-    /// Permissions of one role.
     static let permissionsPerRoleMax = 100_000
 
-    /// Logins that have not ended, of all users: about 250 bytes each in memory, and 100 in the store.
+    /// Active logins of all users; each takes about 250 bytes in memory and 100 in the store.
     static let loginsMax = 200_000
-    /// The same of one user, so that nobody ends those of all others; clients of Go log in for each stream.
+    /// Keeps one user from evicting all other users' logins; Go clients log in once per stream.
     static let loginsPerUserMax = 10_000
-    /// The same of a user whose name is longer than `shortNameBytesMax`: each login has a copy of the name.
+    /// The per-user limit for names longer than `shortNameBytesMax`, because each login holds a copy of the name.
     static let loginsPerLongNameMax = 8
     static let shortNameBytesMax = 256
-    /// Logins ended in one batch, a row each.
+    /// Each expired login deletes one row.
     static let expiredLoginsPerBatchMax = 500
-    /// SHA-256.
+    /// The size of a SHA-256 digest.
     static let digestBytes = 32
 
-    /// Letters of a token's secret: 52^16 are 91 bits (A3).
+    /// The number of letters in a token's secret; 52^16 gives 91 bits (A3).
     package static let secretLength = 16
-    /// Bytes of the longest token that is looked at; a JWT signed with RSA of 4096 bits has about 900.
+    /// The longest token that is accepted; a JWT signed with 4096-bit RSA has about 900 bytes.
     package static let tokenBytesMax = 8192
-    /// Tokens that an event loop remembers; then it begins anew.
+    /// The size of an event loop's token cache, which is cleared when it is full.
     package static let tokensPerLoopMax = 4096
-    /// Calls of a loop that wait until a login of another member has come here, and messages of each.
+    /// Limits the calls per loop that wait for another member's login to replicate, and the messages of each call.
     package static let waitingMessagesMax = 1024
-    /// Bytes of all these messages together; the greatest has 2 MiB.
+    /// The total size of the waiting messages of a loop; one message has at most 2 MiB.
     package static let waitingBytesMax = 16 << 20
-    /// What a message takes of them besides its bytes: empty ones must not be free.
+    /// The overhead charged per waiting message, so that empty messages count against `waitingBytesMax`.
     package static let waitingMessageCost = 64
 
-    /// A login is renewed when it is used this part of its lifetime after the last renewal, and lives as much
-    /// longer: so it never ends too early.
+    /// A login is renewed at most this often per lifetime, and lives one such interval longer so it never expires
+    /// early.
     package static let renewalsPerLifetime: UInt64 = 8
 
-    /// Passwords that wait to be hashed: at 60 ms each on one thread, the last waits for 4 s.
+    /// Passwords queued for hashing; at 60 ms each on one thread, the last waits for 4 s.
     package static let hashesWaitingMax = 64
-    /// As long as so few wait, nobody is refused.
+    /// Below this queue length, no host is refused.
     package static let hashesFreeMax = hashesWaitingMax / 2
-    /// Beyond that a host may have so many: so others find a place.
+    /// The queued hashes allowed per host above `hashesFreeMax`, which leaves slots for other hosts.
     package static let hashesPerHostMax = 8
-    /// Bytes of the logins of an event loop that wait for hashes: those with the same password wait for one.
+    /// Bytes per event loop of logins that wait for a hash; logins with the same password share one hash.
     package static let loginsWaitingBytesMax = 64 << 20
-    /// Beyond that those with one password may have so many.
+    /// The bytes allowed per password once `loginsWaitingBytesMax` is exceeded.
     package static let loginsWaitingShareBytes = loginsWaitingBytesMax / hashesWaitingMax
-    /// What a call takes of them besides name and password.
+    /// The overhead charged per waiting login, in addition to its name and password.
     package static let waitingLoginCost = 1024
-    /// How often an event loop looks whether another one has hashed the same password, in milliseconds.
+    /// How often an event loop polls whether another loop has hashed the same password.
     package static let hashPollMilliseconds: UInt64 = 10
-    /// Pieces of work that wait for a thread: hashes, and signatures for logins whose password was right; 1 KiB each.
+    /// Jobs queued for a worker thread, 1 KiB each: password hashes, and token signatures for successful logins.
     package static let computationsWaitingMax = 65_536
-    /// Bytes of the longest password: bcrypt looks at no more.
+    /// The maximum password length; bcrypt ignores further bytes.
     package static let passwordBytesMax = 72
-    /// Passwords found to be right that a member remembers, at about 150 bytes.
+    /// Verified passwords that a member caches, at about 150 bytes each.
     static let cachedPasswordsMax = 10_000
-    /// How long it does so after their last use, in milliseconds.
+    /// How long a verified password stays cached after its last use.
     static let passwordCacheMilliseconds: UInt64 = 300_000
 }

@@ -1,39 +1,38 @@
 // AuthState.swift: users, roles and permissions at one auth revision, in memory.
-// Belongs here: who may do what. Never here: changing it (Executor+Auth.swift), which RPC needs what
-// (AccessTable.swift). Source: Rules.md A1, A2, A7. Read from the tables as a whole, and replaced
-// as a whole: what it says never changes.
+// Belongs here: permission checks. Never here: changes (Executor+Auth.swift), rules per RPC (AccessTable.swift).
+// Source: Rules.md A1, A2, A7. The state is an immutable snapshot of the tables, loaded and replaced as a whole.
 
 package import Etcd
 package import Storage
 
-/// What the auth tables say at one revision; confined to its owner, who keeps what was worked out.
+/// The auth tables at one revision; confined to one thread, because it caches grants.
 package final class AuthState {
-    /// The user and the role that may do everything.
+    /// The name of both the superuser and its role.
     package static let root = Array("root".utf8)
 
-    /// Whether calls are checked at all.
+    /// Whether authentication is enabled.
     package let isEnabled: Bool
     /// Counts changes of users, roles and permissions (A2).
     package let revision: UInt64
-    /// All users by name.
+    /// Sorted by name.
     package let users: [AuthUserRow]
-    /// All roles by name.
+    /// Sorted by name.
     package let roles: [AuthRoleRow]
     // Looked up by name, never iterated.
     private let userIndexes: [[UInt8]: Int]
     private let roleIndexes: [[UInt8]: Int]
-    // What users may do, once somebody asked; at most one for each user.
+    // The effective permissions of each user, computed on first use.
     private var grants: [[UInt8]: Grant] = [:]
     private var grantBytes = 0
-    /// What the users, roles and permissions take in memory.
+    /// The estimated memory use of the users, roles and permissions.
     let byteCount: Int
 
-    /// What a row takes beside its names and keys.
+    /// The memory overhead of a row, in addition to its names and keys.
     static let rowBytes = 128
 
-    /// What a user may do.
+    /// A user's effective permissions.
     package final class Grant {
-        /// It has the role "root".
+        /// Whether the user has the role "root".
         package let isRoot: Bool
         let readable: KeyRanges
         let writable: KeyRanges
@@ -47,7 +46,7 @@ package final class AuthState {
         }
     }
 
-    /// A store in which nobody ever set anything.
+    /// The initial state: authentication is disabled, and there are no users or roles.
     package convenience init() {
         self.init(isEnabled: false, revision: 1, users: [], roles: [])
     }
@@ -70,27 +69,26 @@ package final class AuthState {
         roleIndexes = Dictionary(uniqueKeysWithValues: zip(roles.map(\.name), roles.indices))
     }
 
-    /// Reads the tables.
     convenience init(_ table: AuthTable) throws(StorageError) {
         self.init(
             isEnabled: try table.isEnabled(), revision: try table.revision(),
             users: try table.users(), roles: try table.roles())
     }
 
-    /// Reads the tables of a reader; a store that has none yet is one in which nobody set anything.
+    /// Loads the auth tables; returns the initial state if they do not exist yet.
     package static func read(on connection: Connection) throws(StorageError) -> AuthState {
         guard try AuthTable.exists(on: connection) else { return AuthState() }
         return try AuthState(AuthTable(connection: connection))
     }
 
-    /// Another value than that of any other state before it.
+    /// Identifies this state, so that a change can be detected without reading the tables.
     var mark: AuthMark { AuthMark(revision: revision, isEnabled: isEnabled) }
 
     package func user(_ name: [UInt8]) -> AuthUserRow? { userIndexes[name].map { users[$0] } }
 
     package func role(_ name: [UInt8]) -> AuthRoleRow? { roleIndexes[name].map { roles[$0] } }
 
-    /// What a user may do; nil if there is none of this name.
+    /// Returns a user's effective permissions; nil if the user does not exist.
     func grant(of name: [UInt8]) -> Grant? {
         if let known = grants[name] { return known }
         guard let user = user(name) else { return nil }
@@ -103,50 +101,48 @@ package final class AuthState {
         return newGrant
     }
 
-    // MARK: checks, for when calls are checked
+    // MARK: checks for when authentication is enabled
 
-    /// Refuses whoever is no user now, and whoever was admitted by older users than those of now.
+    /// Rejects a caller that is not a current user, or that authenticated at an older auth revision.
     ///
-    /// That is for what reads or changes keys. Clients try it again.
+    /// Used for requests that read or write keys. Clients retry after `authRevisionOld`.
     package func checkUserAndRevision(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard caller.revision >= revision else { throw .authRevisionOld }
         return try checkUser(caller)
     }
 
-    /// Refuses whoever is no user now; what it may do is what it may now.
+    /// Rejects a caller that is not a current user, and returns its current permissions.
     ///
-    /// For leases: etcd grants and keeps them while users change, and who holds a lock by one gives it up when
-    /// that is refused.
+    /// Used for leases: etcd grants and renews them across auth changes, and a lock holder would lose its lock if a
+    /// renewal were refused.
     package func checkUser(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard let grant = grant(of: caller.name) else { throw .permissionDenied }
         return grant
     }
 
-    /// Refuses whoever does not have the role "root".
-    ///
-    /// As in etcd a change of users in between does not matter: what counts is the role that it has now.
+    /// Rejects a caller that does not have the role "root" now; as in etcd, the caller's auth revision is ignored.
     package func checkRoot(_ caller: Caller?) throws(EtcdError) {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard let grant = grant(of: caller.name) else { throw .userNotFound }
         guard grant.isRoot else { throw .permissionDenied }
     }
 
-    /// Refuses whoever neither has the role "root" nor asks about itself (A9).
+    /// Requires the role "root", unless the caller is the user `name` (A9).
     package func checkRoot(_ caller: Caller?, orIsUser name: [UInt8]) throws(EtcdError) {
         if let caller, caller.name == name, user(name) != nil { return }
         try checkRoot(caller)
     }
 
-    /// Refuses whoever neither has the role "root" nor the role it asks about (A9).
+    /// Requires the role "root", unless the caller has `role` (A9).
     package func checkRoot(_ caller: Caller?, orHasRole role: [UInt8]) throws(EtcdError) {
         if let caller, user(caller.name)?.roles.contains(role) == true { return }
         try checkRoot(caller)
     }
 }
 
-/// What tells two states of the auth tables apart; it travels in the header of every state of the store.
+/// Identifies a state of the auth tables; it is stored in every `StateHeader`.
 package struct AuthMark: Equatable, Sendable {
     let rawValue: UInt64
 
@@ -154,12 +150,10 @@ package struct AuthMark: Equatable, Sendable {
         rawValue = revision << 1 | (isEnabled ? 1 : 0)
     }
 
-    /// The auth revision it stands for.
     package var revision: UInt64 { rawValue >> 1 }
 
     private static let headerShift: Int64 = 8
 
-    /// The mark in a state's header.
     init(header: StateHeader) {
         rawValue = UInt64(bitPattern: header.spare) >> UInt64(Self.headerShift)
     }
@@ -168,13 +162,13 @@ package struct AuthMark: Equatable, Sendable {
         self.rawValue = rawValue
     }
 
-    /// What goes into a state's header, beside the alarms in its low bits.
+    /// The value for `StateHeader.spare`: this mark, with the alarm kinds in the low 8 bits.
     func spare(alarmKinds: UInt8) -> Int64 {
         Int64(bitPattern: rawValue << UInt64(Self.headerShift)) | Int64(alarmKinds)
     }
 }
 
 extension AuthPermissionRow {
-    /// What it takes in memory.
+    /// The estimated memory use of this row.
     var byteCount: Int { AuthState.rowBytes + key.count + rangeEnd.count }
 }

@@ -1,14 +1,14 @@
-// Caller.swift: who asks for something, as far as that is proven.
-// Belongs here: plain values. Never here: how it is proven (LoopAuth.swift), what it allows (AccessTable.swift).
+// Caller.swift: the credentials and authenticated identity of a request's sender.
+// Belongs here: plain values. Never here: authentication (LoopAuth.swift), authorization (AccessTable.swift).
 // Source: Rules.md G10, A13; RequestHeader.username and auth_revision of etcd's raft_internal.proto.
 
-/// What a call brings along to prove who makes it.
+/// The credentials that a call presents.
 package struct Credentials: Equatable, Sendable {
-    /// The token of its metadata, or nil.
+    /// The token in the call's metadata, if any.
     package var token: String?
-    /// The common name of the client's verified certificate, where such certificates name users.
+    /// The common name of the client's verified certificate, if certificate authentication is enabled.
     package var commonName: String?
-    /// A user that had proven to be it; no client can say so, only this member for what it undoes in that user's name.
+    /// A previously authenticated user; set only by this member, never by a client, to clean up on that user's behalf.
     package var formerUser: String?
 
     package init(token: String? = nil, commonName: String? = nil, formerUser: String? = nil) {
@@ -16,13 +16,11 @@ package struct Credentials: Equatable, Sendable {
     }
 }
 
-/// A user that has proven to be it.
-///
-/// An object, so that a request that carries none grows by one word.
+/// An authenticated user; a class, so that it adds only one word to a request.
 package final class Caller: Sendable {
     /// The user's name, UTF-8.
     package let name: [UInt8]
-    /// The auth revision under which that was proven: a change since then makes it void for keys.
+    /// The auth revision at authentication; after any later auth change, key access is refused.
     let revision: UInt64
 
     package init(name: [UInt8], revision: UInt64) {
@@ -31,15 +29,14 @@ package final class Caller: Sendable {
     }
 }
 
-/// On whose authority a request is carried out.
+/// On whose behalf a request executes.
 package enum Principal: Sendable {
-    /// Nobody has proven anything: where calls are checked, nothing that needs a user is allowed.
+    /// Unauthenticated; with authentication enabled, requests that need a user are refused.
     case anonymous
     case user(Caller)
-    /// A member does it on its own: nobody asked for it.
+    /// An internal request that a member issues itself.
     case member
 
-    /// The user, if it is one.
     package var caller: Caller? {
         if case .user(let caller) = self { return caller }
         return nil

@@ -1,10 +1,10 @@
-// JWTMethod.swift: the ways a JWT can be signed, by OpenSSL.
+// JWTMethod.swift: the JWT signature algorithms, implemented with OpenSSL.
 // Belongs here: signatures over bytes, and their form in a JWT. Never here: what is signed (JWTProvider.swift).
 // Source: RFC 7518 section 3, RFC 8037; the methods that etcd's --auth-token takes.
 
 internal import COpenSSL
 
-/// A signature method by its name in a JWT's header.
+/// A signature algorithm, identified by the `alg` name in a JWT's header.
 package struct JWTMethod: Equatable, Sendable {
     package enum Family: Equatable, Sendable {
         case hmac, rsa, rsaPSS, ecdsa, edDSA
@@ -12,10 +12,10 @@ package struct JWTMethod: Equatable, Sendable {
 
     package let name: String
     package let family: Family
-    /// Bits of the hash; for EdDSA, which has its own, 0.
+    /// The hash size in bits; 0 for EdDSA, which has a built-in hash.
     let bits: Int
 
-    /// The method of a name; nil if there is none.
+    /// Returns nil for an unsupported name.
     package init?(_ name: String) {
         self.name = name
         if name == "EdDSA" {
@@ -48,27 +48,25 @@ package struct JWTMethod: Equatable, Sendable {
         }
     }
 
-    /// Bytes of each of the two numbers of an ECDSA signature.
+    /// The size in bytes of each of r and s in an ECDSA signature.
     fileprivate var numberBytes: Int { bits == 512 ? 66 : bits / 8 }
 }
 
-/// A key for one signature method.
-///
-/// OpenSSL's keys may be used by many threads once they are made.
+/// A key for one signature method; OpenSSL keys are thread-safe once created.
 package final class JWTKey: @unchecked Sendable {
     // @unchecked Sendable: nothing changes after `init`.
     private let method: JWTMethod
     private let pointer: OpaquePointer?
     private let secret: [UInt8]
 
-    /// A key of bytes.
+    /// Creates an HMAC key.
     package init(secret: [UInt8], method: JWTMethod) {
         self.method = method
         self.secret = secret
         pointer = nil
     }
 
-    /// A key from the bytes of a PEM file; nil if there is none of the method's kind in it.
+    /// Parses a PEM file; returns nil if it has no key that suits `method`.
     package init?(pem: [UInt8], isPrivate: Bool, method: JWTMethod) {
         self.method = method
         secret = []
@@ -81,11 +79,11 @@ package final class JWTKey: @unchecked Sendable {
     }
 
     private static func privateKey(_ pem: [UInt8]) -> OpaquePointer? {
-        // An encrypted key is none that can be used, and nobody is asked for its password.
+        // The empty password callback rejects an encrypted key instead of prompting for its password.
         withBIO(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in 0 }, nil) }
     }
 
-    /// As etcd, from a public key or from a certificate.
+    /// Reads a public key or, as etcd does, the key of a certificate.
     private static func publicKey(_ pem: [UInt8]) -> OpaquePointer? {
         if let key = withBIO(pem, { PEM_read_bio_PUBKEY($0, nil, nil, nil) }) { return key }
         return withBIO(pem) { bio in
@@ -116,7 +114,7 @@ package final class JWTKey: @unchecked Sendable {
         case .rsa: return kind == NID_rsaEncryption
         case .rsaPSS: return kind == NID_rsaEncryption || kind == NID_rsassaPss
         case .ecdsa:
-            // Each method has its curve, by its size.
+            // Each ES method requires one curve, which is identified here by its size.
             let bits = method.bits == 512 ? 521 : method.bits
             return kind == NID_X9_62_id_ecPublicKey && EVP_PKEY_get_bits(key) == bits
         case .edDSA: return kind == NID_ED25519
@@ -125,7 +123,7 @@ package final class JWTKey: @unchecked Sendable {
 
     // MARK: signatures
 
-    /// The signature of bytes; nil if OpenSSL can't.
+    /// Returns nil if OpenSSL fails.
     package func sign(_ message: [UInt8]) -> [UInt8]? {
         guard let pointer else { return authenticate(message) }
         guard let context = EVP_MD_CTX_new() else { return nil }
@@ -144,7 +142,6 @@ package final class JWTKey: @unchecked Sendable {
         return method.family == .ecdsa ? numbers(ofDER: signature) : signature
     }
 
-    /// Whether a signature is that of these bytes.
     package func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
         guard let pointer else {
             guard let own = authenticate(message), own.count == signature.count else {
@@ -186,7 +183,7 @@ package final class JWTKey: @unchecked Sendable {
     private static let saltAsDigest: Int32 = -1
     private static let saltOfAnyLength: Int32 = -2
 
-    // MARK: ECDSA: a JWT has two numbers side by side, OpenSSL a structure of them
+    // MARK: ECDSA: a JWT concatenates r and s, while OpenSSL uses DER
 
     private func numbers(ofDER der: [UInt8]) -> [UInt8]? {
         var start: UnsafePointer<UInt8>?
@@ -213,7 +210,7 @@ package final class JWTKey: @unchecked Sendable {
         let second = Array(numbers[size...])
         guard let r = BN_bin2bn(first, Int32(size), nil),
             let s = BN_bin2bn(second, Int32(size), nil),
-            // From here on they are the signature's.
+            // On success, `signature` takes ownership of r and s.
             ECDSA_SIG_set0(signature, r, s) == 1
         else { return nil }
         var out: UnsafeMutablePointer<UInt8>?

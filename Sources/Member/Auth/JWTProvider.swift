@@ -1,25 +1,24 @@
-// JWTProvider.swift: tokens that say for themselves who they are for.
+// JWTProvider.swift: issues and verifies JSON Web Tokens.
 // Belongs here: claims, and what makes a token valid. Never here: signatures (JWTMethod.swift), reading key files.
 // Source: RFC 7515, RFC 7519; Rules.md A4: the claims are username, revision and exp.
 
 internal import Etcd
 
-/// What a valid token says.
+/// The claims of a valid token.
 package struct JWTClaims: Equatable, Sendable {
     /// The user's name, UTF-8.
     package let user: [UInt8]
-    /// The auth revision it was issued under.
+    /// The auth revision at which the token was issued.
     package let revision: UInt64
-    /// Seconds since 1970 at which it ends; nil: never.
+    /// The expiry time in seconds since 1970; nil if the token never expires.
     package let expiresAt: Int64?
 }
 
-/// What tokens are checked and signed with.
 package struct JWTKeys: Sendable {
     let verifying: JWTKey
-    /// Nil where only others issue tokens.
+    /// Nil if this member only verifies tokens.
     let signing: JWTKey?
-    /// Grows with each change: what was found valid by other keys has to be checked anew.
+    /// Incremented when the keys change, so that tokens verified with older keys are verified again.
     package var generation: UInt64 = 0
 
     package init(verifying: JWTKey, signing: JWTKey?, generation: UInt64 = 0) {
@@ -27,15 +26,12 @@ package struct JWTKeys: Sendable {
     }
 }
 
-/// Issues and checks tokens.
 package final class JWTProvider: Sendable {
     private let method: JWTMethod
     private let keys: @Sendable () -> JWTKeys
     private let lifetimeSeconds: Int64
 
-    /// - Parameters:
-    ///   - lifetimeSeconds: How long a token is valid.
-    ///   - keys: The keys of now; any thread asks.
+    /// - Parameter keys: Returns the current keys; called from any thread.
     package init(
         method: JWTMethod, lifetimeSeconds: Int64, keys: @escaping @Sendable () -> JWTKeys
     ) {
@@ -44,13 +40,12 @@ package final class JWTProvider: Sendable {
         self.lifetimeSeconds = lifetimeSeconds
     }
 
-    /// Whether tokens can be issued here.
     package var canSign: Bool { keys().signing != nil }
 
-    /// Which keys are in use.
+    /// The generation of the current keys.
     package var generation: UInt64 { keys().generation }
 
-    /// A token as text; nil if it can't be signed.
+    /// Returns the encoded token; nil if there is no signing key or signing fails.
     package func sign(user: [UInt8], revision: UInt64, now: Int64) -> [UInt8]? {
         guard let signing = keys().signing else { return nil }
         var claims = Array("{\"exp\":\(now + lifetimeSeconds),\"revision\":\(revision)".utf8)
@@ -64,14 +59,14 @@ package final class JWTProvider: Sendable {
         return text + [UInt8(ascii: ".")] + Self.base64(signature)
     }
 
-    /// What a token says; nil if it is not valid now.
+    /// Returns the token's claims; nil if the token is invalid, expired or not yet valid.
     package func verify(_ token: String, now: Int64) -> JWTClaims? {
         let parts = Array(token.utf8).split(
             separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let header = Base64.decode(Array(parts[0])),
             let payload = Base64.decode(Array(parts[1])),
             let signature = Base64.decode(Array(parts[2])),
-            // A token must not choose how it is checked.
+            // Accept only the configured algorithm, to prevent algorithm confusion attacks.
             Members(header)?.texts["alg"] == method.name
         else { return nil }
         let signed = Array(parts[0]) + [UInt8(ascii: ".")] + Array(parts[1])
@@ -87,7 +82,7 @@ package final class JWTProvider: Sendable {
                 UInt64(exactly: $0.rounded(.down))
             })
         else { return nil }
-        // One that is there and is no number makes the token void.
+        // An `exp` or `nbf` claim that is present but not a number invalidates the token.
         let expiresAt = members.numbers["exp"].flatMap { Int64(exactly: $0.rounded(.down)) }
         guard expiresAt != nil || !members.names.contains("exp") else { return nil }
         if let expiresAt, now >= expiresAt { return nil }
@@ -109,13 +104,13 @@ package final class JWTProvider: Sendable {
         }
     }
 
-    /// The texts and numbers of a JSON object; whatever else it holds is passed over.
+    /// The string and number members of a JSON object; other values are skipped.
     private struct Members {
         var names: Set<String> = []
         var texts: [String: String] = [:]
         var numbers: [String: Double] = [:]
 
-        /// Nil if the bytes are no JSON object.
+        /// Returns nil if the bytes are not a JSON object.
         init?(_ bytes: [UInt8]) {
             do throws(JSONError) {
                 try read(bytes)

@@ -1,11 +1,10 @@
-// KeyAccess.swift: which keys a request reads and writes, against what its caller may.
+// KeyAccess.swift: checks the keys that a request reads and writes against the caller's permissions.
 // Belongs here: one function for each kind of request. Never here: who the caller is (AuthState.swift).
-// Source: Rules.md T12, A7, A8, W22. Every key is asked for in the one reading of range_end that the request
-// itself is carried out with (KeyBounds).
+// Source: Rules.md T12, A7, A8, W22. Checks and execution interpret range_end the same way (KeyBounds).
 
 package import Etcd
 
-/// What a caller may do with keys.
+/// Checks one caller's key permissions.
 package struct KeyAccess {
     let grant: AuthState.Grant
 
@@ -13,7 +12,6 @@ package struct KeyAccess {
         self.grant = grant
     }
 
-    /// Everything.
     var isRoot: Bool { grant.isRoot }
 
     package func read(_ bounds: KeyBounds) throws(EtcdError) {
@@ -35,10 +33,10 @@ package struct KeyAccess {
         let bounds = KeyBounds(start: request.key, end: .single)
         try refusing { () throws(EtcdError) in
             try write(bounds)
-            // The answer, or what is stored, shows the former value.
+            // The response reveals the previous value.
             if request.prevKV { try read(bounds) }
         }
-        // Who can end a lease deletes all its keys: so a key goes only to leases the caller may end.
+        // Revoking a lease deletes all its keys, so a caller may attach keys only to leases that it may revoke.
         if request.lease != 0, !grant.isRoot { try writeKeys(request.lease) }
     }
 
@@ -58,7 +56,7 @@ package struct KeyAccess {
         }
     }
 
-    /// Checks both lists, also the one that will not be taken, and everything nested.
+    /// Checks both branches, including the branch that will not run, and all nested transactions.
     func check(
         _ txn: TxnRequest, lease writeKeys: (Int64) throws(RequestFailure) -> Void
     ) throws(RequestFailure) {

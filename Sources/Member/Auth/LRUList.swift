@@ -1,8 +1,8 @@
-// LRUList.swift: what is known by digest, in the order in which it was used.
-// Belongs here: the order. Never here: what is kept, for how long (LoginClock.swift, PasswordCache.swift).
-// A doubly linked list: using something again takes a moment and no memory, however often it is done.
+// LRUList.swift: a map keyed by digest, in least-recently-used order.
+// Belongs here: the order. Never here: contents and expiry (LoginClock.swift, PasswordCache.swift).
+// It is a doubly linked list, so moving an entry to the end takes constant time and no additional memory.
 
-/// Values by digest; the one that was set longest ago is the first.
+/// Values by digest, ordered from least to most recently set.
 struct LRUList<Value> {
     private struct Entry {
         let value: Value
@@ -17,7 +17,7 @@ struct LRUList<Value> {
 
     var count: Int { entries.count }
 
-    /// What was set longest ago; nil if there is nothing.
+    /// The least recently set entry; nil if the list is empty.
     var first: (digest: [UInt8], value: Value)? {
         guard let firstDigest, let entry = entries[firstDigest] else { return nil }
         return (firstDigest, entry.value)
@@ -25,7 +25,7 @@ struct LRUList<Value> {
 
     subscript(digest: [UInt8]) -> Value? { entries[digest]?.value }
 
-    /// Sets a value and makes it the last.
+    /// Sets a value and moves it to the end of the list.
     mutating func set(_ value: Value, for digest: [UInt8]) {
         remove(digest)
         entries[digest] = Entry(value: value, before: lastDigest, after: nil)
@@ -37,7 +37,6 @@ struct LRUList<Value> {
         lastDigest = digest
     }
 
-    /// Forgets a value and returns it; nil if there is none.
     @discardableResult
     mutating func remove(_ digest: [UInt8]) -> Value? {
         guard let entry = entries.removeValue(forKey: digest) else { return nil }
@@ -54,7 +53,7 @@ struct LRUList<Value> {
         return entry.value
     }
 
-    /// Up to `limit` digests from the first on, as long as their values are like that.
+    /// Returns up to `limit` digests from the front, stopping at the first value that fails `isWanted`.
     func prefix(_ limit: Int = .max, while isWanted: (Value) -> Bool = { _ in true }) -> [[UInt8]] {
         var digests: [[UInt8]] = []
         var next = firstDigest

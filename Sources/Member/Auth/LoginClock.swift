@@ -1,7 +1,7 @@
-// LoginClock.swift: when logins that nobody uses end, by the leader's monotonic clock.
+// LoginClock.swift: expires idle logins by the leader's monotonic clock.
 // Belongs here: deadlines and their order, counts. Never here: stored logins (Storage), tokens (LoopAuth.swift).
-// Source: Rules.md A4: a token dies so long after its last use. Invariant: all logins live equally long, so the
-// one that was unused for longest ends first.
+// Source: Rules.md A4: a token expires a fixed time after its last use. Invariant: all logins have the same lifetime,
+// so the least recently used login expires first.
 
 /// All logins with their deadlines; on the leader only.
 struct LoginClock {
@@ -10,28 +10,26 @@ struct LoginClock {
         let deadline: Tick
     }
 
-    /// How long a login lives after its last use, in milliseconds.
+    /// How long a login stays valid after its last use.
     private let lifetimeMilliseconds: UInt64
     private var logins = LRUList<Login>()
-    // Looked up by name, never iterated. Users without a login are not in it.
+    // Looked up by name, never iterated. Users without a login have no entry.
     private var loginsByUser: [[UInt8]: LRUList<Void>] = [:]
 
     init(lifetimeMilliseconds: UInt64) {
         self.lifetimeMilliseconds = lifetimeMilliseconds
     }
 
-    /// The number of logins.
     var count: Int { logins.count }
 
-    /// The number of a user's logins.
     func count(of user: [UInt8]) -> Int { loginsByUser[user]?.count ?? 0 }
 
-    /// When to look again; nil without logins.
+    /// The earliest expiry; nil if there are no logins.
     var nextDeadline: Tick? { logins.first?.value.deadline }
 
-    /// The login that has to end before a user gets another; nil if there is room.
+    /// The login to evict before `user` gets another; nil if no limit is reached.
     ///
-    /// It is the one that was unused for longest, of the user's if it has as many as it may, else of all.
+    /// This is the user's least recently used login if the user is at its limit, and otherwise that of all users.
     func evictionCandidate(
         by user: [UInt8], userMax: Int = AuthLimits.loginsPerUserMax,
         max: Int = AuthLimits.loginsMax
@@ -40,7 +38,6 @@ struct LoginClock {
         return count >= max ? logins.first?.digest : nil
     }
 
-    /// Adds a login.
     mutating func add(_ digest: [UInt8], of user: [UInt8], now: Tick) {
         set(digest, Login(user: user, deadline: now.advanced(milliseconds: lifetimeMilliseconds)))
     }
@@ -50,44 +47,42 @@ struct LoginClock {
         loginsByUser[login.user, default: LRUList()].set((), for: digest)
     }
 
-    /// Gives a login its full time again; unknown is no error.
+    /// Resets a login's deadline; ignores an unknown digest.
     mutating func renew(_ digest: [UInt8], now: Tick) {
         guard let login = logins[digest] else { return }
         add(digest, of: login.user, now: now)
     }
 
-    /// Takes over the deadlines of logins that both know.
+    /// Adopts the deadlines of `former` for the logins that both clocks contain.
     mutating func keepDeadlines(of former: LoginClock) {
         let present = logins
         removeAll()
-        // Those that only this one knows have their full time, as nobody can have more.
+        // Logins that `former` lacks have their full lifetime, so appending them last keeps the deadlines in order.
         for digest in former.logins.prefix() + present.prefix() where logins[digest] == nil {
             guard let login = present[digest] else { continue }
             set(digest, former.logins[digest] ?? login)
         }
     }
 
-    /// Forgets a login.
     mutating func remove(_ digest: [UInt8]) {
         guard let login = logins.remove(digest) else { return }
         loginsByUser[login.user]?.remove(digest)
         if count(of: login.user) == 0 { loginsByUser[login.user] = nil }
     }
 
-    /// Forgets a user's logins; returns their digests, unused for longest first.
+    /// Removes a user's logins and returns their digests, least recently used first.
     mutating func removeAll(of user: [UInt8]) -> [[UInt8]] {
         let digests = loginsByUser[user]?.prefix() ?? []
         digests.forEach { remove($0) }
         return digests
     }
 
-    /// Forgets all logins.
     mutating func removeAll() {
         self = LoginClock(lifetimeMilliseconds: lifetimeMilliseconds)
     }
 
     #if SIMULATION
-        /// Leaves no login any time.
+        /// Makes every login expire now.
         mutating func endAll(now: Tick) {
             for digest in logins.prefix() {
                 guard let login = logins[digest] else { continue }
@@ -96,7 +91,7 @@ struct LoginClock {
         }
     #endif
 
-    /// Up to `limit` logins whose time is over, soonest first; they stay until `remove`.
+    /// Returns up to `limit` expired logins, oldest first, without removing them.
     func expired(now: Tick, limit: Int) -> [[UInt8]] {
         logins.prefix(limit) { $0.deadline <= now }
     }

@@ -11,9 +11,9 @@ internal import Synchronization
 /// Recently verified passwords; shared by all event loops.
 package final class PasswordCache: Sendable {
     private struct State {
-        /// Empty before the first event loop gave one.
+        /// The HMAC key; empty until the first event loop calls `begin`.
         var key: [UInt8] = []
-        /// Until when each counts.
+        /// The expiry time of each cached digest.
         var expiries = LRUList<Tick>()
     }
 
@@ -21,22 +21,20 @@ package final class PasswordCache: Sendable {
 
     package init() {}
 
-    /// Gives the key of all digests; the first counts.
-    ///
-    /// - Parameter key: Random bytes that nobody else has.
+    /// Sets the secret random key for all digests; only the first call has an effect.
     package func begin(key: [UInt8]) {
         state.withLock { state in
             if state.key.isEmpty { state.key = key }
         }
     }
 
-    /// What a password is known by here, together with the user that it is said for.
+    /// Returns the cache key for a login attempt.
     ///
-    /// - Parameter hash: the stored one; empty if there is no such user.
+    /// - Parameter hash: the stored password hash; empty if the user does not exist.
     package func digest(name: [UInt8], hash: [UInt8], password: [UInt8]) -> [UInt8] {
         let key = state.withLock { $0.key }
         precondition(!key.isEmpty, "a password is looked up before there is a key")
-        // Lengths keep one pair from reading like another.
+        // Length prefixes keep different inputs from producing the same message.
         var message: [UInt8] = []
         for part in [name, hash, password] {
             withUnsafeBytes(of: UInt64(part.count).littleEndian) { message.append(contentsOf: $0) }
@@ -45,7 +43,7 @@ package final class PasswordCache: Sendable {
         return SecretDigest.of(message, key: key)
     }
 
-    /// Whether a password was right, and used, not long ago; if so it counts for as long again.
+    /// Returns whether the digest is cached and unexpired, and if so renews it.
     package func containsAndRenews(_ digest: [UInt8], now: Tick) -> Bool {
         state.withLock { state in
             guard let end = state.expiries[digest], now < end else { return false }
@@ -54,7 +52,7 @@ package final class PasswordCache: Sendable {
         }
     }
 
-    /// Notes a password that is right, in the place of the one that was unused for longest if there are too many.
+    /// Caches a verified password, evicting the least recently used entry if the cache is full.
     package func add(_ digest: [UInt8], now: Tick) {
         state.withLock { state in
             state.expiries.set(Self.expiry(from: now), for: digest)

@@ -1,49 +1,46 @@
-// PasswordHash.swift: bcrypt, by the system's libcrypt.
-// Belongs here: hashing and comparing. Never here: when, on which thread (ComputePool.swift), storing.
-// Source: crypt(5); Go's golang.org/x/crypto/bcrypt, whose hashes an etcd database holds. Slow on purpose: some 60 ms
-// at cost 10. Never on an event loop or the replica's thread.
+// PasswordHash.swift: bcrypt, implemented with the system's libcrypt.
+// Belongs here: hashing and comparing. Never here: scheduling and threads (ComputePool.swift), storage.
+// Source: crypt(5); Go's golang.org/x/crypto/bcrypt, whose hashes an etcd database holds. Hashing is deliberately slow,
+// about 60 ms at cost 10, so never run it on an event loop or the replica's thread.
 
 internal import CCrypt
 internal import Glibc
 
-/// A bcrypt hash as text: version, cost, 22 letters of salt and 31 of hash.
+/// Hashes in bcrypt's text format: version, cost, 22 characters of salt and 31 of hash.
 package enum PasswordHash {
-    /// Bytes of randomness in a hash.
     package static let saltBytes = 16
-    /// `--bcrypt-cost`, as etcd allows it.
+    /// The values of `--bcrypt-cost` that etcd allows.
     static let costs = 4...31
-    /// The work of a new one, unless a setting says otherwise.
     package static let costDefault = 10
 
     private static let length = 60
     private static let versionLength = 4
 
-    /// Hashes a password; nil if the library can't.
+    /// Hashes a password; returns nil if libcrypt fails.
     ///
     /// - Parameters:
     ///   - password: At most 72 bytes, without NUL.
-    ///   - cost: The logarithm of the work, out of `costs`.
+    ///   - cost: The base-2 logarithm of the number of rounds; must be in `costs`.
     ///   - salt: `saltBytes` random bytes.
     package static func make(_ password: [UInt8], cost: Int, salt: [UInt8]) -> [UInt8]? {
         precondition(costs.contains(cost) && salt.count == saltBytes, "cost \(cost)")
         guard let hash = crypt(password, setting: Array("$2b$\(digits(cost))$".utf8) + encode(salt))
         else { return nil }
-        // What Go's library writes, and what etcd's files hold; both versions mean the same.
+        // Use the prefix "2a", as Go's library and etcd's files do; Go's "2a" is equivalent to libcrypt's "2b".
         return Array("$2a$".utf8) + hash[versionLength...]
     }
 
-    /// A hash of no password that anybody knows: comparing with it takes as long as with one that was made.
+    /// A hash of no known password, which takes as long to compare with as a real hash.
     package static func dummy(cost: Int) -> [UInt8] {
         Array("$2a$\(digits(cost))$8KzaNdKIMyOkASCH4QvSKuEMIY7Jc3vcHDuSJvXLii1rvBNgz60a6".utf8)
     }
 
     private static func digits(_ cost: Int) -> String { cost < 10 ? "0\(cost)" : "\(cost)" }
 
-    /// Whether a password is the one a hash was made of.
     package static func matches(_ password: [UInt8], _ hash: [UInt8]) -> Bool {
-        // libcrypt takes the NUL for the end, and then another password would match as well.
+        // libcrypt truncates at a NUL, so a different password could match.
         guard isHash(hash), !password.contains(0) else { return false }
-        // Its "2a" differs from Go's for some passwords that are not ASCII; its "2b" is the same.
+        // libcrypt's "2a" differs from Go's for some non-ASCII passwords, while its "2b" matches Go.
         let setting = Array("$2b$".utf8) + hash[versionLength...]
         guard let found = crypt(password, setting: setting) else { return false }
         var difference: UInt8 = 0
@@ -53,7 +50,7 @@ package enum PasswordHash {
         return difference == 0 && found.count == hash.count
     }
 
-    /// Whether a text has the form of a hash.
+    /// Whether `text` is a well-formed bcrypt hash.
     package static func isHash(_ text: [UInt8]) -> Bool {
         guard text.count == length, text[0] == UInt8(ascii: "$"), text[1] == UInt8(ascii: "2"),
             [UInt8(ascii: "a"), UInt8(ascii: "b"), UInt8(ascii: "y")].contains(text[2]),
@@ -64,13 +61,13 @@ package enum PasswordHash {
     }
 
     private static func crypt(_ password: [UInt8], setting: [UInt8]) -> [UInt8]? {
-        // On the heap, and never as a value: it is larger than the stack of some threads can take.
+        // `crypt_data` is too large for the stack of some threads, so it must only ever exist on the heap.
         let size = MemoryLayout<crypt_data>.size
         let data = UnsafeMutableRawPointer.allocate(
             byteCount: size, alignment: MemoryLayout<crypt_data>.alignment)
         data.initializeMemory(as: UInt8.self, repeating: 0, count: size)
         defer {
-            // The password's traces.
+            // Wipe data derived from the password.
             explicit_bzero(data, size)
             data.deallocate()
         }
@@ -84,7 +81,7 @@ package enum PasswordHash {
     private static let alphabet = Array(
         "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
-    /// bcrypt's own base 64: 16 bytes are 22 letters.
+    /// Encodes with bcrypt's own base64 alphabet; 16 bytes become 22 characters.
     private static func encode(_ bytes: [UInt8]) -> [UInt8] {
         var text: [UInt8] = []
         var offset = 0

@@ -1,15 +1,14 @@
-// SecretDigest.swift: SHA-256, and it under a key, by OpenSSL.
+// SecretDigest.swift: SHA-256 and HMAC-SHA-256, implemented with OpenSSL.
 // Belongs here: digests of short messages. Never here: what is digested.
 // Source: FIPS 180-4; RFC 2104.
 
 internal import COpenSSL
 
-/// SHA-256 over a short message that must not be known from its digest.
+/// Cryptographic digests of short secrets.
 package enum SecretDigest {
-    /// Bytes of a digest.
     package static let byteCount = 32
 
-    /// The 32 bytes of the digest.
+    /// Returns the SHA-256 of `message`.
     package static func of(_ message: [UInt8]) -> [UInt8] {
         var digest = [UInt8](repeating: 0, count: byteCount)
         let code = EVP_Digest(message, message.count, &digest, nil, EVP_sha256(), nil)
@@ -17,7 +16,7 @@ package enum SecretDigest {
         return digest
     }
 
-    /// The 32 bytes of the HMAC under a key.
+    /// Returns the HMAC-SHA-256 of `message`.
     package static func of(_ message: [UInt8], key: [UInt8]) -> [UInt8] {
         var digest = [UInt8](repeating: 0, count: byteCount)
         let result = HMAC(

@@ -1,35 +1,35 @@
-// AutoCompactor.swift: when the leader compacts on its own, and to which revision.
+// AutoCompactor.swift: when the leader compacts automatically, and to which revision.
 // Belongs here: etcd's two modes. Never here: compacting (Executor).
 // Source: Rules.md C6.
 
-/// `--auto-compaction-mode` and `--auto-compaction-retention` at work.
+/// Implements `--auto-compaction-mode` and `--auto-compaction-retention`.
 ///
-/// Every member looks at the revisions all the time, so that a new leader goes on where the one before it was.
+/// Every member samples the revision continuously, so that a new leader continues its predecessor's schedule.
 struct AutoCompactor: Sendable {
     private static let revisionModeInterval: UInt64 = 300_000
     private static let periodicIntervalMax: UInt64 = 3_600_000
     private static let samplesPerInterval: UInt64 = 10
 
     private let mode: AutoCompaction
-    /// Revisions seen in periodic mode, oldest first, one each tenth of an interval.
+    /// Revisions sampled in periodic mode, oldest first; ten per compaction interval.
     private var samples: [Int64] = []
-    /// What the last look found old enough, until it is taken.
+    /// The compaction target from the last sample, until `takeDue` consumes it.
     private var candidate: Int64?
-    /// Nothing is compacted before this.
+    /// The earliest time of the next compaction.
     private var nextCompaction = Tick(milliseconds: 0)
-    /// When to look next; nil where nothing is ever due.
+    /// Nil if auto-compaction is off.
     private(set) var nextSample: Tick?
 
     init(_ mode: AutoCompaction) {
         self.mode = mode
     }
 
-    /// Begins to count from now: a process that starts has seen no revision yet.
+    /// Schedules the first sample; samples do not survive a restart.
     mutating func start(now: Tick) {
         nextSample = interval.map { now.advanced(milliseconds: $0) }
     }
 
-    /// Milliseconds from one look to the next.
+    /// Milliseconds between samples.
     private var interval: UInt64? {
         switch mode {
         case .off: nil
@@ -43,7 +43,7 @@ struct AutoCompactor: Sendable {
         min(UInt64(max(retention.milliseconds, 1)), periodicIntervalMax)
     }
 
-    /// Notes the published revision, if it is time.
+    /// Records the published revision if a sample is due.
     mutating func sample(now: Tick, revision: Int64) {
         guard let tick = nextSample, tick <= now, let interval else { return }
         nextSample = now.advanced(milliseconds: interval)
@@ -57,13 +57,13 @@ struct AutoCompactor: Sendable {
         }
     }
 
-    /// The revision that the leader has to compact to now, if it is time.
+    /// Returns the revision to compact to; nil if no compaction is due.
     mutating func takeDue(now: Tick, compacted: Int64) -> Int64? {
         guard let target = candidate, let interval else { return nil }
         candidate = nil
         guard target > compacted, target > 0, now >= nextCompaction else { return nil }
         if case .periodic = mode {
-            // The tenth look from the one that found this: that may have been some milliseconds ago.
+            // Aim at the tenth sample from now, less half an interval, because this call may run just after its sample.
             nextCompaction = now.advanced(
                 milliseconds: interval * Self.samplesPerInterval - interval / 2)
         }
@@ -78,10 +78,10 @@ extension Duration {
     }
 }
 
-/// Which old revisions the node compacts on its own.
+/// The auto-compaction mode and its retention.
 package enum AutoCompaction: Equatable, Sendable {
     case off
-    /// Keeps the history of this much time.
+    /// Keeps the history for this duration.
     case periodic(Duration)
     /// Keeps this many revisions.
     case revisions(Int64)

@@ -1,5 +1,5 @@
-// BackgroundWork.swift: what a leader does on its own: expiring leases, compacting, giving space back.
-// Belongs here: when, and how much at once. Never here: how (Executor, Compactor).
+// BackgroundWork.swift: schedules the leader's background work: lease expiry, compaction and space reclamation.
+// Belongs here: timing and step sizes. Never here: the work itself (Executor, Compactor).
 // Source: Rules.md C4, C6, L6, L11; Architecture.md, "Design decisions" (bulk work in small steps).
 
 internal import Etcd
@@ -8,28 +8,27 @@ internal import Storage
 /// The part of the background work that goes into one batch.
 struct DueWork {
     var expired: [Int64] = []
-    /// Logins that nobody has used for too long, by digest.
+    /// The digests of logins that have been idle for too long.
     var expiredLogins: [[UInt8]] = []
-    /// Leases whose remaining time is to be written down.
+    /// Leases whose remaining TTL is to be persisted.
     var checkpoints: [Int64] = []
-    /// Answers that wait for the checkpoints.
+    /// Keepalive responses that wait for the checkpoints.
     var renewed: [ProposedBatch.Response] = []
-    /// Answers to keep-alives that came too late; each waits until its lease is revoked.
+    /// Responses to keepalives for expired leases; each waits until its lease is revoked.
     var late: [(lease: Int64, response: ProposedBatch.Response)] = []
     var compactTo: Int64?
     var compacts = false
     var defragments = false
     var reclaimsSpace = false
     var rewritesValues = false
-    /// The format that a new cluster takes.
+    /// The storage format that a new cluster adopts.
     var initialFormat: StoreFormat?
-    /// Raise, or clear, the alarm that the disk is full.
+    /// True raises the disk-full alarm, false clears it, and nil leaves it unchanged.
     var diskAlarm: Bool?
-    /// Clear the alarm that the quota raised.
     var clearsQuotaAlarm = false
-    /// Raise the alarm that this member's data is damaged.
+    /// Whether to raise the CORRUPT alarm for this member.
     var raisesCorrupt = false
-    /// The timetable before this was taken from it.
+    /// The schedule before this work was taken from it, which `putBack` restores.
     fileprivate let former: BackgroundWork?
 
     init(takenFrom former: BackgroundWork? = nil) { self.former = former }
@@ -42,32 +41,32 @@ struct DueWork {
     }
 }
 
-/// The timetable of a leader's own work; part of the replica loop.
+/// The schedule of the leader's background work; part of the replica loop.
 struct BackgroundWork {
     private(set) var nextLeaseCheck = Tick(milliseconds: 0)
     private(set) var nextLoginCheck = Tick(milliseconds: 0)
     private var nextLeaseCheckpoint = Tick(milliseconds: 0)
     private var urgentCheckpoints: [Int64] = []
-    /// Answers that leave with the checkpoints above.
+    /// Keepalive responses that are sent with `urgentCheckpoints`.
     private var renewalWaiters: [ProposedBatch.Response] = []
-    /// Answers that leave with the revocation of their lease.
+    /// Keepalive responses that are sent when their expired lease is revoked.
     private var lateWaiters: [(lease: Int64, response: ProposedBatch.Response)] = []
     private var nextCompactionStep: Tick?
-    /// Waits for compaction, which makes the holes.
+    /// Runs only after compaction, which leaves pages partly empty.
     private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
-    /// The beginning of the turn with the last step, until that turn has ended.
+    /// The start of the turn that ran the last step; nil once that turn has ended.
     private var stepBegan: Tick?
-    /// What compaction reads is old, and may be on the disk alone while what clients ask for is in memory.
+    /// Measured separately from client requests, because compaction reads old pages that may not be cached.
     private var stepLoadCost = PageLoadCost(loads: 0)
-    /// Pages that all steps of compaction and packing together have read from the database file.
+    /// The total pages that compaction, defragmentation and value rewriting have read from the database file.
     private var stepLoads = 0
     private var autoCompactor: AutoCompactor
-    /// Revisions that a step of compaction looks at: fewer once a step came to nothing, until all are done.
+    /// Revisions per compaction step; halved after a failed step, and reset when the compaction finishes.
     private(set) var stepLimit: Int
     private let stepLimitMax: Int
-    /// The size of a new leader's next step, which doubles with each: its predecessor may have died of this work.
+    /// A new leader's step size, which starts small and doubles, because this work may have crashed the old leader.
     private var warmUpLimit = Int.max
     private let sleepMilliseconds: UInt64
     private let checkpointTTLMin: Int64
@@ -76,10 +75,10 @@ struct BackgroundWork {
     private var expiry = ExpiryBackoff()
     private var diskAlarm: Bool?
     private var corruptAlarm = CorruptAlarm.none
-    /// Nothing is due before this.
+    /// No work is due before this time.
     private var pausedUntil = Tick(milliseconds: 0)
 
-    /// Damage that nobody can repair is told once; the alarm stays until an operator ends it.
+    /// Unrepairable corruption raises the alarm only once; it stays until an operator clears it.
     private enum CorruptAlarm {
         case none, due, raised
     }
@@ -94,18 +93,18 @@ struct BackgroundWork {
         checkpointMilliseconds = settings.leaseCheckpointMilliseconds
     }
 
-    /// The process begins.
+    /// Called when the process starts.
     mutating func start(now: Tick) {
         autoCompactor.start(now: now)
         rewriting.start(now: now)
     }
 
-    /// Looks at what the leader will go by, whoever leads then.
+    /// Samples the revision for auto-compaction; called on every member, because any may become the leader.
     mutating func sampleRevision(now: Tick, revision: Int64) {
         autoCompactor.sample(now: now, revision: revision)
     }
 
-    /// This member leads from now on, or goes on with another writer.
+    /// Called when this member becomes the leader, or replaces its writer while it leads.
     mutating func beginLeading(isCompacting: Bool, now: Tick) {
         nextCompactionStep = isCompacting ? now : nil
         defragmentation.nextStep = now
@@ -116,7 +115,8 @@ struct BackgroundWork {
         nextLeaseCheckpoint = now.advanced(milliseconds: checkpointMilliseconds)
     }
 
-    /// Another member leads from now on, or nobody; returns the answers that will not come.
+    /// Called when this member stops leading; returns the pending responses, whose requests must be retried or
+    /// rejected.
     mutating func stopLeading() -> [ProposedBatch.Response] {
         defer { (renewalWaiters, lateWaiters) = ([], []) }
         isLeading = false
@@ -127,7 +127,7 @@ struct BackgroundWork {
         return renewalWaiters + lateWaiters.map(\.response)
     }
 
-    /// An operator wants half-empty pages repacked and stale bases replaced; only a leader does that.
+    /// Handles an operator's request to defragment pages and replace stale bases; only a leader acts on it.
     mutating func defragment(now: Tick) {
         guard isLeading else { return }
         defragmentation.isRequested = true
@@ -135,41 +135,40 @@ struct BackgroundWork {
         checkDefragmentation(now: now)
     }
 
-    /// Writes a renewed lease down as full again (L11), and then answers.
+    /// Schedules a checkpoint that resets a renewed lease to its full TTL (L11), and responds after it.
     mutating func checkpointSoon(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         urgentCheckpoints.append(id)
         renewalWaiters.append(response)
     }
 
-    /// Revokes what has expired without waiting for the next look at leases; answers once this one is gone (L3).
+    /// Revokes expired leases without waiting for the next check, and responds once lease `id` is gone (L3).
     mutating func expireNow(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         nextLeaseCheck = pausedUntil
         lateWaiters.append((id, response))
     }
 
-    /// The disk is full, or has space again: the alarm follows.
+    /// Schedules raising or clearing the disk-full alarm.
     mutating func diskChanged(isFull: Bool) {
         diskAlarm = isFull
-        // It needs the free pages that were kept.
+        // A full disk needs the space of the free pages that were kept in reserve.
         if isFull, isLeading { reclamation.nextStep = pausedUntil }
     }
 
-    /// This member's data is damaged and there is no healthy copy.
+    /// Schedules the CORRUPT alarm; called when this member's data is corrupt and there is no healthy copy.
     mutating func raiseCorrupt() {
         if corruptAlarm == .none { corruptAlarm = .due }
     }
 
-    /// A turn is over: the pause after a step that was taken in it begins only now.
+    /// Called at the end of a turn, so that the pause after a step starts only now.
     ///
-    /// Else the next step would be due at once after one that took as long as the pause, and clients would wait for
-    /// each.
+    /// Otherwise a step that takes as long as the pause would be followed by the next at once, and delay all clients.
     mutating func ended(turn began: Tick, at now: Tick) {
         guard stepBegan == began else { return }
         stepBegan = nil
         let length = now.since(began)
         stepLoadCost.turnEnded(after: length, loads: stepLoads)
         nextCompactionStep = nextCompactionStep?.advanced(milliseconds: length)
-        // All of the store is read: clients have half of the time at least.
+        // Defragmentation reads the whole store, so leave at least half of the time to clients.
         defragmentation.nextStep = defragmentation.nextStep?.advanced(milliseconds: 2 * length)
         reclamation.nextStep = reclamation.nextStep?.advanced(milliseconds: length)
         rewriting.delay(by: 2 * length)
@@ -181,7 +180,7 @@ struct BackgroundWork {
             .map { max($0, pausedUntil) }
     }
 
-    /// When there will be something to do, leases apart.
+    /// When work is next due, not counting lease expiry.
     var nextWake: Tick? {
         guard isLeading else { return nil }
         var wake = EarliestDeadline()
@@ -193,15 +192,15 @@ struct BackgroundWork {
         return wake.tick.map { max($0, pausedUntil) }
     }
 
-    /// Takes what is due now.
+    /// Removes the work that is due from the schedule and returns it.
     ///
-    /// - Parameter isLogSpaceLow: whether deletions need all the room that the log has.
+    /// - Parameter isLogSpaceLow: whether the log's remaining space must be reserved for deletions.
     mutating func takeDue(
         now: Tick, executor: Executor, bytesInUse: Int64, isLogSpaceLow: Bool
     ) -> DueWork {
         var due = DueWork(takenFrom: self)
         guard now >= pausedUntil else { return due }
-        // Then nothing is deleted, whoever wants it (M4).
+        // While the store is corrupt, nothing may be deleted, even by background work (M4).
         let isCorrupt = executor.isCorrupt || corruptAlarm == .due
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
@@ -252,28 +251,28 @@ struct BackgroundWork {
         return due
     }
 
-    /// Has packing look for a reason: the quota is near, or reached, or an operator wants a pass.
+    /// Schedules a check whether defragmentation is needed; called near the quota or on an operator's request.
     mutating func checkDefragmentation(now: Tick) {
         if isLeading { defragmentation.nextStep = defragmentation.nextStep ?? now }
     }
 
-    /// Has packing and the rewriting of values wait for a while.
+    /// Postpones defragmentation and value rewriting.
     mutating func pauseDefragmentation(now: Tick) {
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         defragmentation.nextStep = defragmentation.nextStep.map { max($0, later) }
         rewriting.hold(until: later)
     }
 
-    /// Defragmentation met a page that can't be read: tried again it would take all other work of its batch with it.
+    /// Called when defragmentation hits an unreadable page; a retry would fail all other work in its batch.
     mutating func abandonDefragmentation() {
         defragmentation.abandon()
     }
 
-    /// A batch with this work came to nothing: it is due again, but not at once, for it may fail again.
+    /// Reschedules the work of a failed batch after a pause, because it may fail again.
     mutating func failed(_ due: DueWork, isTooLarge: Bool = false, now: Tick) {
         guard !due.isEmpty else { return }
         putBack(due)
-        // Who waited for it is told that it failed.
+        // The waiting keepalives get the batch's error, so drop their responses.
         renewalWaiters = []
         if !due.late.isEmpty { lateWaiters = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
@@ -285,7 +284,7 @@ struct BackgroundWork {
         stepLimit = max(minimum, stepLimit / 2)
     }
 
-    /// Takes back work that was not done, with everything that the batch's requests have added since.
+    /// Restores the schedule to its state before `due` was taken, discarding changes by the batch's requests.
     mutating func putBack(_ due: DueWork) {
         if let former = due.former { self = former }
     }
@@ -298,12 +297,12 @@ struct BackgroundWork {
             ids += leases.soonest(
                 ReplicaLimits.leaseCheckpointsPerBatchMax, longerThan: checkpointTTLMin)
         }
-        // A renewal from here on comes by the replica, which writes it down.
+        // Route further renewals of these leases through the replica, which persists them.
         for id in ids { leases.unshare(id) }
         return ids
     }
 
-    /// Does what was due, inside the batch's transaction.
+    /// Runs the due work inside the batch's transaction.
     mutating func run(
         _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response],
         output: any ReplicaOutput
@@ -313,7 +312,7 @@ struct BackgroundWork {
         responses += due.renewed
         respondToLateKeepAlives(due, on: executor, responses: &responses)
         for id in due.checkpoints { try executor.checkpoint(id) }
-        // An operator may have chosen one in the same batch.
+        // An operator may have chosen a format in the same batch.
         if let format = due.initialFormat, executor.converter.state.isUndecided {
             try storing { () throws(StorageError) in try executor.converter.change(to: format) }
         }
@@ -322,17 +321,17 @@ struct BackgroundWork {
             try isFull ? executor.raiseNoSpace(.disk) : executor.clearNoSpace(.disk)
         }
         if due.clearsQuotaAlarm { try executor.clearNoSpace(.quota) }
-        // A client may have asked for more in the same batch.
+        // A client may have compacted further in the same batch.
         if let revision = due.compactTo, revision > executor.compacted {
             try executor.beginCompaction(at: revision)
         }
         let connection = executor.keys.reader.connection
         let loadsBefore = connection.pageLoads
-        // Followers read events from the history: what this batch wrote must not go with it.
+        // Followers read watch events from the history, so a batch must not compact away its own writes.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
         if due.rewritesValues { try rewriteValues(on: executor) }
-        // A step that fails does not count: its batch is void, and `putBack` takes back all that was noted.
+        // A failed step is not counted: its batch is discarded, and `putBack` restores these counters.
         stepLoads += connection.pageLoads - loadsBefore
         if due.reclaimsSpace { try reclaimSpace(on: executor) }
         guard executor.takeNewCompaction() else { return }
@@ -340,7 +339,7 @@ struct BackgroundWork {
         output.note(.compacting)
     }
 
-    /// Ends leases as far as one batch may change keys; the rest is due at once.
+    /// Revokes leases up to the batch's limit on key changes; the remaining leases are due again immediately.
     private mutating func expire(
         _ expired: [Int64], on executor: Executor, output: any ReplicaOutput
     ) throws(RequestFailure) {
@@ -361,25 +360,25 @@ struct BackgroundWork {
         nextLeaseCheck = executor.now
     }
 
-    /// Answers late keep-alives whose lease is gone; the others wait for the batch that revokes it, if one may.
+    /// Responds to late keepalives whose lease is gone; the rest wait for the revocation, or fail under corruption.
     private mutating func respondToLateKeepAlives(
         _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) {
         for waiter in due.late {
-            // One that was granted since under the same id is another lease.
+            // An unexpired lease with this ID was granted since, and is a different lease.
             guard let lease = executor.leases[waiter.lease], lease.deadline <= executor.now else {
                 responses.append(waiter.response)
                 continue
             }
             guard !executor.isCorrupt else {
-                // etcd's leader would not answer before the alarm is over, nor any other message of the stream.
+                // Fail instead of waiting; etcd's leader would block the whole stream until the alarm is cleared.
                 responses.append(
                     ProposedBatch.Response(
                         to: waiter.response.origin, .failure(EtcdError.corrupt.status)))
                 continue
             }
             lateWaiters.append(waiter)
-            // At once only as long as batches get on with it.
+            // Check again immediately only while batches make progress on expiry.
             if !due.expired.isEmpty { nextLeaseCheck = executor.now }
         }
     }
@@ -393,7 +392,7 @@ struct BackgroundWork {
         }
         defragmentation.removedCount += executor.compactor.removedCount
         if hasMore {
-            // Else a large store would be compacted more slowly than it grows.
+            // Pause less after a step that was cut short, or a large store would grow faster than it is compacted.
             let pause =
                 executor.compactor.wasCutShort
                 ? max(1, sleepMilliseconds / ReplicaLimits.shortStepPauseDivisor)
@@ -408,13 +407,12 @@ struct BackgroundWork {
         output.report(.compacted(revision: executor.compacted))
     }
 
-    /// The size of the step that begins now.
+    /// Returns the size of the next step, and advances the warm-up.
     private mutating func nextStepLimit(_ limit: Int, on executor: Executor) -> Int {
         defer { warmUpLimit = warmUpLimit < stepLimitMax ? 2 * warmUpLimit : .max }
         return min(limit, warmUpLimit, executor.batch.budget.compactionStepMax)
     }
 
-    /// Pages that a step may read from the database file.
     private var pageLoadsPerStepMax: Int {
         ReplicaLimits.changesPerBatchMax / stepLoadCost.changesPerLoad
     }
@@ -453,6 +451,6 @@ struct BackgroundWork {
         if hasMore { stepBegan = executor.now }
     }
 
-    /// Whether the open batch has to order the freelist, once its transaction has ended.
+    /// Whether the open batch has to sort the freelist once its transaction has ended.
     mutating func takeFreelistOrderingRequest() -> Bool { reclamation.takeOrderingRequest() }
 }

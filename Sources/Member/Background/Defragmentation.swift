@@ -5,30 +5,29 @@
 
 internal import Storage
 
-/// Passes over the key tables, each of them with a compaction before it; part of `BackgroundWork`.
+/// Runs defragmentation passes over the key tables after compactions; part of `BackgroundWork`.
 struct Defragmentation {
-    /// What came of a step.
     enum Outcome {
-        /// There is no reason for a pass.
+        /// No pass is needed.
         case idle
         case inProgress
-        /// The pass is over. Rows that were removed meanwhile may be a reason for the next.
+        /// The pass is complete; rows removed during it may trigger another pass.
         case finished
     }
 
-    /// When the next step is due, or a look whether there is a reason for one; nil for never.
+    /// When to run the next step or check whether a pass is needed; nil for never.
     var nextStep: Tick?
-    /// An operator wants a pass, however much space there is.
+    /// Whether an operator has requested a pass, regardless of free space.
     var isRequested = false
     /// Rows that compaction has removed since the last pass began.
     var removedCount = 0
-    /// Rows that the last pass met; nil until one has ended under this leader.
+    /// The rows that the last pass visited; nil until a pass has finished under this leader.
     private var keptCount: Int?
     private var pass: Defragmenter.Pass?
-    /// Under the quota's alarm a pass begins once one in so many rows is gone.
+    /// Under the quota alarm, a pass begins once 1 in this many rows has been removed.
     ///
-    /// A tenth of the pages ends it, and few rows may have had them. A single one is no reason all the same: API
-    /// servers of Kubernetes have one or two removed every five minutes, under the alarm too.
+    /// Freeing a tenth of the pages clears the alarm, and a few large rows may be enough for that. But one row must not
+    /// trigger a pass: Kubernetes API servers remove one or two every five minutes, even under the alarm.
     private static let removedRowsDivisorUnderAlarm = 100
 
     /// Runs one step of the current pass, or starts a pass if one is due; the limits are those of `Defragmenter`.
@@ -49,7 +48,7 @@ struct Defragmentation {
         return .finished
     }
 
-    /// Ends the pass: the next compaction is the next reason for one.
+    /// Aborts the pass; only another compaction triggers the next pass.
     mutating func abandon() {
         pass = nil
         isRequested = false
@@ -58,11 +57,11 @@ struct Defragmentation {
     }
 
     private func isDue(on executor: Executor) throws(StorageError) -> Bool {
-        // The leader before may not have got to the end of its pass.
+        // The previous leader may not have finished its pass.
         if keptCount == nil, isRequested || executor.hasQuotaAlarm { return true }
         guard removedCount > 0 else { return false }
         if isRequested { return true }
-        // Else a store that is always nearly full would be read after each compaction.
+        // Without a threshold, a store that is always nearly full would be read in full after every compaction.
         let divisor =
             executor.hasQuotaAlarm ? Self.removedRowsDivisorUnderAlarm : Defragmenter.minGainDivisor
         guard removedCount >= (keptCount ?? 0) / divisor,

@@ -1,35 +1,33 @@
-// DiskSpaceMonitor.swift: whether the disk can still take what the store will have to write.
-// Belongs here: the sum. Never here: what is refused then (Executor), the alarm (BackgroundWork).
+// DiskSpaceMonitor.swift: checks that the disk has space for the store's pending writes.
+// Belongs here: the calculation. Never here: refusing requests (Executor), the alarm (BackgroundWork).
 // Source: Operations.md, "Disk full": a full disk refuses writes cleanly, before anything is half written.
 
 package import Storage
 
-/// Looks at the file system now and then; part of the replica loop.
+/// Polls the file system's free space; part of the replica loop.
 ///
-/// The log writes into segments prepared ahead, so what can run out is the space by which the next
-/// checkpoint makes the database file grow. As long as that and a reserve are free, no write can meet a
-/// full disk halfway.
+/// Log segments are preallocated, so the risk is the growth of the database file at the next checkpoint. As long as
+/// that growth and a reserve fit, no write can fail halfway on a full disk.
 package struct DiskSpaceMonitor {
-    /// Kept free beyond what the next checkpoint needs: for the files beside the database.
+    /// Space kept free for files other than the database, beyond what the next checkpoint needs.
     package static let reserveBytes: UInt64 = 8 << 20
     /// A disk that was full counts as having space again only when this much more is free.
     static let hysteresisBytes: UInt64 = 4 << 20
-    /// Optional work that grows the database stops this far from a full disk: several looks at its full speed.
+    /// Optional work that grows the database stops this far from a full disk: several poll intervals at full speed.
     static let marginBytes: UInt64 = 32 << 20
-    /// Room prepared in the log below which, once no more can be had, nothing that grows is taken.
+    /// If the log has less preallocated space than this and cannot get more, writes that add data are refused.
     static let logBytesMin = 24 << 20
-    /// How often the file system is asked, in milliseconds.
     static let checkMilliseconds: UInt64 = 200
 
     private let disk: any Disk
     private let directory: String
     private var nextCheck = Tick(milliseconds: 0)
     private(set) var isFull = false
-    /// What the last look found free beyond the growth of the next checkpoint; nil before the first.
+    /// Free bytes at the last check, minus the growth of the next checkpoint; nil before the first check.
     private(set) var spareBytes: UInt64?
     /// Whether the disk is full or within `marginBytes` of it.
     private(set) var isNearlyFull = false
-    /// The log waits for space: only `check` has it try again.
+    /// Whether the log is waiting for space; only `check` makes it retry.
     private(set) var isLogFull = false
 
     package init(disk: any Disk, directory: String) {
@@ -37,15 +35,14 @@ package struct DiskSpaceMonitor {
         self.directory = directory
     }
 
-    /// The log has found no space since the last look.
+    /// Records that the log has run out of space since the last check.
     package mutating func noteLogFull() { isLogFull = true }
 
-    /// Whether the log can't get more room, and deletions need what it has.
+    /// Whether the log cannot grow and its remaining space must be reserved for deletions.
     static func isLow(_ space: LogSpace) -> Bool {
         space.hasReleasedSpare || !space.canAccept(logBytesMin)
     }
 
-    /// What the file system has free now.
     func freeBytes() throws(StorageError) -> UInt64 {
         do throws(DiskError) {
             return try disk.freeBytes(directory)
@@ -54,7 +51,7 @@ package struct DiskSpaceMonitor {
         }
     }
 
-    /// Looks again if it is time.
+    /// Updates the state if a check is due.
     mutating func check(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
         guard nextCheck <= now else { return }
         nextCheck = now.advanced(milliseconds: Self.checkMilliseconds)

@@ -1,10 +1,10 @@
-// ExpiryBackoff.swift: makes the expiry of leases cheaper after it has failed.
+// ExpiryBackoff.swift: shrinks the steps of lease expiry after a failure.
 // Belongs here: the size of a step, and postponed leases. Never here: when expiry is due (BackgroundWork.swift).
 // Source: Rules.md L6.
 
-/// What a leader has learned from batches of expiries that failed.
+/// The leader's backoff state after failed batches of lease expiries.
 struct ExpiryBackoff {
-    /// After an expiry was too large for the log, the disk or memory: the most changes of each further revision.
+    /// The maximum key changes per revision after an expiry was too large for the log, disk or memory; else nil.
     private(set) var stepMax: Int?
     /// Leases with a key that is too large to delete, which are tried again at `retryTime`.
     private var postponed: [Int64] = []
@@ -15,14 +15,14 @@ struct ExpiryBackoff {
     /// The leases that expire in the next batch.
     mutating func takeExpired(now: Tick, from leases: inout LeaseClock) -> [Int64] {
         if retryTime <= now { postponed = [] }
-        // In the smallest step a lease expires alone, which shows whether it is the cause.
+        // At the smallest step size, expire one lease at a time to find the lease that causes the failure.
         let limit = stepMax == Self.stepMin ? 1 : ReplicaLimits.expiredLeasesPerBatchMax
         let ids = leases.expired(now: now, limit: limit)
         leases.retry(ids.filter(postponed.contains), at: retryTime)
         return ids.filter { !postponed.contains($0) }
     }
 
-    /// A batch with these leases has failed.
+    /// Shrinks the step after a failed batch; at the smallest size, postpones a lease that is still too large.
     mutating func failed(_ ids: [Int64], isTooLarge: Bool, now: Tick) {
         guard !ids.isEmpty else { return }
         guard isTooLarge, stepMax == Self.stepMin else {
@@ -32,6 +32,6 @@ struct ExpiryBackoff {
         (postponed, retryTime, stepMax) = (postponed + ids, now.advanced(milliseconds: 60_000), nil)
     }
 
-    /// All leases of a batch have expired.
+    /// Resets the step size after all leases of a batch were revoked.
     mutating func succeeded() { stepMax = nil }
 }

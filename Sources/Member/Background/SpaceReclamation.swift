@@ -1,6 +1,6 @@
 // SpaceReclamation.swift: schedules the leader's return of free pages to the file system.
-// Belongs here: how many pages stay free, the pace, and when the freelist is ordered. Never here: moving pages
-// (Storage's FreeSpace), what triggers a look (BackgroundWork).
+// Belongs here: how many pages stay free, the pace, and when the freelist is sorted. Never here: moving pages
+// (Storage's FreeSpace), what triggers a check (BackgroundWork).
 
 internal import Storage
 
@@ -8,18 +8,18 @@ internal import Storage
 struct SpaceReclamation {
     /// When the next step is due; nil for never.
     var nextStep: Tick?
-    /// The freelist is ordered well enough while it has so many pages.
+    /// The freelist counts as sorted while its page count stays in this range.
     private var orderedRange: ClosedRange<Int64>?
-    /// Whether the open batch has to order the freelist once it is committed.
+    /// Whether the open batch has to sort the freelist once its transaction is committed.
     private var needsOrdering = false
 
     /// Pages that one step reclaims, 1 MiB.
     private static let pagesPerStep = 256
     /// With up to this many free pages, SQLite's search of the freelist takes under 10 ms for each step.
     static let unorderedPagesMax: Int64 = 1 << 14
-    /// Pages that are ordered at a time: about 1 MB of log.
+    /// Pages that are sorted at a time, which produces about 1 MB of log.
     static let orderedPages = 1 << 16
-    /// Pauses after a step, which keep the work below a tenth of a core.
+    /// The pause after a step, as a multiple of the usual pause; keeps this work below 10% of a CPU core.
     private static let pausesPerStep: UInt64 = 5
 
     /// Reclaims some pages if too many are free; returns whether more steps follow.
@@ -28,7 +28,7 @@ struct SpaceReclamation {
     {
         let space = executor.compactor.space
         let (pages, free) = (try space.pages(), try space.freePages())
-        // Alert rules hold the whole file against the quota, whatever of it is free.
+        // Alert rules compare the whole file size with the quota, including free pages.
         let bytesMax = executor.settings.quotaBytes.map(QuotaThresholds.low) ?? .max
         let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
         let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
@@ -37,20 +37,20 @@ struct SpaceReclamation {
             return false
         }
         if free > Self.unorderedPagesMax, orderedRange?.contains(free) != true {
-            // Writes take pages from the head and add others there, so the order does not last to its end.
+            // Writes take and add pages at the head, so sort again before all sorted pages are consumed.
             orderedRange = free - Int64(Self.orderedPages) * 3 / 4...free + Self.unorderedPagesMax
             needsOrdering = true
         } else {
             try space.reclaim(
                 pages: min(Self.pagesPerStep, executor.batch.budget.reclamationStepMax))
         }
-        // On a full disk writes wait for this.
+        // Pause less on a full disk, because writes are waiting for the space.
         let pauses = executor.batch.isDiskFull ? 1 : Self.pausesPerStep
         nextStep = executor.now.advanced(milliseconds: pauseMilliseconds * pauses)
         return true
     }
 
-    /// Whether the freelist is to be ordered now.
+    /// Returns whether the freelist must be sorted now, and clears the request.
     mutating func takeOrderingRequest() -> Bool {
         defer { needsOrdering = false }
         return needsOrdering

@@ -12,20 +12,20 @@ package import Etcd
 package struct BootstrapParticipant: Sendable {
     package let name: String
     package let peerURLs: [String]
-    /// Drawn by the process.
+    /// A random number that identifies this process.
     package let processNonce: UInt64
-    /// Whether others have said that this member's data is gone.
+    /// Whether other members have reported that this member has lost its data.
     package let hasLostData: Bool
-    /// What it founds.
+    /// The accepted bootstrap request, if any.
     package private(set) var proposal: BootstrapProposal?
-    /// What the others said that it asked last; nil before that.
+    /// The other members' responses to the latest probe; nil before the first probe.
     package var peerResponses: [ParticipantResponse]?
 
     package init(name: String, peerURLs: [String], processNonce: UInt64, hasLostData: Bool) {
         (self.name, self.peerURLs, self.processNonce, self.hasLostData) = (name, peerURLs, processNonce, hasLostData)
     }
 
-    /// What it tells whoever asks.
+    /// The response to a probe.
     package func response(challenge: Bytes) -> ParticipantResponse {
         .with {
             $0.state = proposal != nil ? .bootstrapping : hasLostData ? .lost : .waiting
@@ -36,9 +36,9 @@ package struct BootstrapParticipant: Sendable {
         }
     }
 
-    /// Takes an order; returns why not, or nil.
+    /// Accepts a bootstrap request and returns nil, or returns the reason for refusing it.
     ///
-    /// It must be on the disk before anybody hears that it was taken.
+    /// The caller must persist the request before acknowledging it.
     package mutating func accept(_ proposal: BootstrapProposal) -> String? {
         guard self.proposal == nil || self.proposal == proposal else {
             return "\(name) is already bootstrapping another cluster"
@@ -55,7 +55,7 @@ package struct BootstrapParticipant: Sendable {
         return nil
     }
 
-    /// Refuses to found where others have a cluster: this member may have been one of theirs, and can't know it.
+    /// Refuses to bootstrap if a peer already has a cluster, to which this member may have belonged before a disk loss.
     private func refusalFromPeerResponses(of proposal: BootstrapProposal) -> String? {
         guard let peerResponses else {
             return "\(name) has just started and is still looking for the other members"
@@ -76,34 +76,34 @@ package struct BootstrapParticipant: Sendable {
 
 /// The next step of `martlet bootstrap`, given the members' responses.
 package enum BootstrapStep: Equatable, Sendable {
-    /// What is to be given to the member at one of the places.
+    /// A bootstrap request, and the index of the address to send it to.
     package struct Assignment: Equatable, Sendable {
         package let index: Int
         package let proposal: BootstrapProposal
     }
 
-    /// Some can't be asked yet.
+    /// Some members are not reachable or not ready yet.
     case wait(String)
     case propose([Assignment])
-    /// There is a cluster, and it has a leader.
+    /// A cluster exists and has a leader.
     case done
-    /// There is a cluster's data, but no member that has it knows a leader.
+    /// A cluster's data exists, but no member that has it knows a leader.
     case noQuorum(String)
     case refuse(String)
 
-    /// Decides.
+    /// Chooses the next step.
     ///
     /// - Parameters:
-    ///   - responses: one of each place; nil if there was none.
+    ///   - responses: one per address; the response is nil if the address did not respond.
     ///   - token: `--initial-cluster-token`.
-    ///   - errors: why there was no answer, by place.
+    ///   - errors: why there was no response, by address.
     package init(
         _ responses: [(address: String, response: ParticipantResponse?)], token: String,
         errors: [String: String] = [:]
     ) {
         let known = responses.compactMap(\.response)
         if let running = known.first(where: { $0.state == .running }) {
-            // Those that wait will join it by themselves.
+            // Waiting members will join the running cluster automatically.
             let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
             if let other {
                 self = .refuse(

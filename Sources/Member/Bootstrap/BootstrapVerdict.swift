@@ -6,19 +6,19 @@ package import Etcd
 
 /// What another initial member's response means for a member without data.
 package enum BootstrapVerdict: Equatable {
-    /// Nothing: there is none, or it is of another cluster.
+    /// The peer did not respond, or belongs to another cluster.
     case none
-    /// It founds the cluster too.
+    /// The peer is bootstrapping the same cluster.
     case agrees
-    /// It was restarted while the cluster was founded, and can't tell whether that came to an end.
+    /// The peer restarted during the bootstrap, and cannot tell whether the bootstrap completed.
     case undecided
-    /// It runs the cluster, but its tables may be older than this member's first vote.
+    /// The peer is running in the cluster, but its tables may predate this member's first vote.
     case running
-    /// It leads the cluster, and has never seen this member.
+    /// The peer is the leader, and has never seen this member.
     case admits
-    /// It refuses this member, whose id was removed.
+    /// The peer refuses this member, whose ID was removed.
     case removed
-    /// It refuses this member, which has taken part and so has lost its data.
+    /// The peer refuses this member, which has participated before and so must have lost its data.
     case alreadyParticipated
 
     package init(_ response: BootstrapResponse, to own: Identity) {
@@ -28,7 +28,7 @@ package enum BootstrapVerdict: Equatable {
         if response.isRemoved {
             self = .removed
         } else if hasPublished || response.hasParticipated {
-            // Also of a cluster that was restored: its id is another one.
+            // Checked before the cluster ID, because a restored cluster has a different ID.
             self = .alreadyParticipated
         } else if response.clusterID != own.clusterID {
             self = .none
@@ -39,20 +39,21 @@ package enum BootstrapVerdict: Equatable {
         }
     }
 
-    /// Whether a founder without data may vote by what the others say.
+    /// Whether an initial member without data may vote, given the verdicts of the other initial members.
     ///
-    /// A quorum with it founds, or nobody at all knows more. Once there is a cluster only its leader can tell.
+    /// It may vote if a quorum that includes it is bootstrapping, or if all peers respond and none runs the cluster.
+    /// Once the cluster runs, only the leader can admit it.
     ///
-    /// All have been asked by then: before this member has published its client URLs, only those that it voted for,
-    /// followed or led know that it took part.
+    /// All peers must have been probed: until this member has published its client URLs, only the peers that it voted
+    /// for, followed or led know that it participated.
     ///
-    /// Those that are undecided count only if all answer: whoever does not may have committed much with this member,
-    /// before its disk was lost. So may whoever is missing where some run the cluster and nobody leads. A leader has a
-    /// quorum that did without this member, and that has all that was ever committed.
+    /// Undecided peers count only if all peers respond, because an unresponsive peer may have committed entries with
+    /// this member before its disk was lost. The same risk exists while the cluster runs without a leader. A leader,
+    /// however, has a quorum without this member, and that quorum has every committed entry.
     ///
     /// - Parameters:
-    ///   - verdicts: one of each other founder; none refuses.
-    ///   - needsAll: whether no founder may be missing until there is a cluster.
+    ///   - verdicts: one for each other initial member; none may be a refusal.
+    ///   - needsAll: whether every initial member must respond unless the cluster already exists.
     package static func allowsVoting(_ verdicts: [BootstrapVerdict], needsAll: Bool = false) -> Bool {
         if verdicts.contains(.admits) { return true }
         if verdicts.contains(.running) { return false }

@@ -1,25 +1,24 @@
-// ClusterSearch.swift: a member without data, started with --martlet-members, until it belongs to a cluster.
-// Belongs here: what it answers, whom it asks for a place, the order that it writes down. Never here: when it asks and
-// over which connection (AutomaticJoin.swift), which order it takes (BootstrapParticipant.swift), how members are added
+// ClusterSearch.swift: the state of a member without data, started with --martlet-members, until it has a cluster.
+// Belongs here: its responses, which members it asks to join, persisting a bootstrap request. Never here: timing and
+// connections (AutomaticJoin.swift), which request it accepts (BootstrapParticipant.swift), adding members
 // (Executor+Joining.swift).
-// Why it waits: an empty directory is that of a first start, or of a member whose disk was lost. So it never founds by
-// itself, however long it sees nobody.
+// An empty directory can mean a first start or a lost disk, so the member never bootstraps on its own.
 
 package import Etcd
 package import Storage
 
-/// A member that looks for its cluster.
+/// A member that is searching for its cluster.
 package struct ClusterSearch: Sendable {
     private var participant: BootstrapParticipant
     private let directory: DataDirectory
-    /// The directory is that of a member of a cluster that runs.
+    /// Whether this member has been added to a running cluster.
     private var hasJoined = false
-    /// Why nothing can be promised any more.
+    /// The error from persisting a bootstrap request; once it is set, all requests are refused.
     package private(set) var failure: StorageError?
 
-    /// Nil for a member that has its cluster, and for data without an owner, which the next step refuses.
+    /// Returns nil if the member already has a cluster, or has data without an identity (which startup then refuses).
     ///
-    /// - Parameter processNonce: drawn by the process.
+    /// - Parameter processNonce: a random number that identifies this process.
     package init?(
         name: String, peerURLs: [String], processNonce: UInt64, in directory: DataDirectory
     ) throws(StorageError) {
@@ -32,14 +31,14 @@ package struct ClusterSearch: Sendable {
         self.directory = directory
     }
 
-    // MARK: being asked
+    // MARK: incoming requests
 
-    /// What it tells whoever asks who is there; nil for what only a member of a cluster can answer.
+    /// The response to a probe; nil after joining, when the running member has to respond instead.
     package func response(challenge: Bytes) -> ParticipantResponse? {
         hasJoined ? nil : participant.response(challenge: challenge)
     }
 
-    /// Takes an order to found and writes it down, before anybody can hear of it; returns why not, or nil.
+    /// Accepts and persists a bootstrap request before it is acknowledged; returns the reason for a refusal, or nil.
     package mutating func accept(_ proposal: BootstrapProposal) -> String? {
         guard !hasJoined else { return "\(participant.name) belongs to a cluster" }
         guard failure == nil else { return "the disk of \(participant.name) has failed" }
@@ -65,22 +64,22 @@ package struct ClusterSearch: Sendable {
         }
     }
 
-    // MARK: asking
+    // MARK: outgoing requests
 
-    /// Whether it founds a cluster: then it looks no further.
+    /// Whether this member has accepted a bootstrap request, which ends the search.
     package var isInitialMember: Bool { participant.proposal != nil }
 
-    /// What a look at all places has shown.
+    /// The result of probing all addresses.
     package struct ProbeResult {
-        /// Which of the places have a member of a cluster: these can be asked for a place in it, one after the other.
+        /// The indexes of the addresses with a running member, which can be asked in order to add this member.
         package var running: [Int] = []
-        /// Why none of the others helps.
+        /// Why the other addresses cannot be used to join.
         package var reasons: [String] = []
     }
 
-    /// Takes what was found at the places that the settings lead to; nil where nobody answers.
+    /// Evaluates the responses from the configured addresses; a response is nil if the address did not respond.
     ///
-    /// - Parameter errors: why there was no response, by place.
+    /// - Parameter errors: why there was no response, by address.
     package mutating func evaluate(
         at probes: [(address: String, response: ParticipantResponse?)], errors: [String: String] = [:]
     ) -> ProbeResult {
@@ -118,20 +117,20 @@ package struct ClusterSearch: Sendable {
         return result
     }
 
-    /// What it asks a member of a cluster for.
+    /// The request to join a running cluster.
     package var request: MemberReplaceRequest {
         .with { ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs) }
     }
 
-    /// What a member's answer to that means.
+    /// The result of a join request.
     package enum JoinOutcome: Equatable, Sendable {
         case joined(StoredIdentity)
-        /// There are as many members as were declared: that is the word of the whole cluster.
+        /// The cluster already has its desired replica count, so every other member would refuse too.
         case full
-        /// Others may do better.
+        /// This member refused or failed, but another member may succeed.
         case refused(String)
 
-        /// - Parameter member: who answers.
+        /// - Parameter member: the probe response of the member that was asked.
         package init(_ outcome: RequestOutcome, of member: ParticipantResponse) {
             guard case .message(let bytes) = outcome else {
                 let reason = outcome.refusal ?? ""
@@ -148,11 +147,11 @@ package struct ClusterSearch: Sendable {
         }
     }
 
-    /// Ends the search with a place in a running cluster: no order is taken any more.
+    /// Ends the search after joining a running cluster; later bootstrap requests are refused.
     ///
-    /// An order that came meanwhile is void: its initial members can't begin without this one.
+    /// A bootstrap request accepted in the meantime is harmless: its initial members cannot start without this member.
     ///
-    /// - Returns: the directory, where nobody else writes from here on: `begin(anew:)` may take seconds.
+    /// - Returns: the data directory, now for the caller's exclusive use, because initializing it may take seconds.
     package mutating func end() -> DataDirectory {
         hasJoined = true
         return directory
@@ -160,7 +159,7 @@ package struct ClusterSearch: Sendable {
 }
 
 extension ParticipantResponse {
-    /// Why this member did not get a request through the log, given the error that it or its connection gave.
+    /// Explains why this member could not commit a request, given the error from the member or its connection.
     package func refusal(_ reason: String) -> String {
         guard hasNoLeader else { return "\(name): \(reason)" }
         return

@@ -1,46 +1,44 @@
-// JoinGate.swift: who may found, join or resize a cluster at its members' peer URLs.
-// Belongs here: proofs. Never here: certificates (Transport), what is done for whoever may ask.
+// JoinGate.swift: authenticates requests at the peer URLs to bootstrap, join or resize a cluster.
+// Belongs here: challenges and proofs. Never here: certificates (Transport), executing the requests.
 //
-// Where peers speak plain text they share a secret, which is never sent: whoever asks gets a challenge, and proves with
-// it that he knows the secret. A challenge holds for some seconds. What is overheard can be sent again until then, and
-// asks for the same once more, which changes nothing.
+// Peers without TLS share a secret, which is never sent: the requester gets a challenge and returns an HMAC of the
+// challenge and its request. A captured request can be replayed until the challenge expires, which is harmless because
+// the requests are idempotent.
 
 package import Etcd
 
-/// The proofs that a member takes and gives.
+/// Creates and verifies the proofs in membership requests.
 package struct JoinGate: Sendable {
-    /// What lets somebody in.
+    /// How requests are authenticated.
     package enum Key: Sendable {
-        /// Nothing does: this cluster's members are added by hand.
+        /// All requests are refused, because this cluster's members are added manually.
         case closed
-        /// The connection's certificate, which was checked before anything was said.
+        /// By the connection's certificate, which the TLS handshake has already verified.
         case certificate
         case secret([UInt8])
     }
 
     private let key: Key
-    /// Drawn by the process; signs its challenges.
+    /// A random key of this process that signs its challenges.
     private let challengeKey: [UInt8]
 
-    /// How long a challenge holds, in milliseconds.
     private static let challengeLifetimeMilliseconds: UInt64 = 30_000
 
     package init(_ key: Key, challengeKey: [UInt8]) {
         (self.key, self.challengeKey) = (key, challengeKey)
     }
 
-    /// Whether nobody is let in without a proof of the secret.
     package var needsSecret: Bool {
         if case .secret = key { true } else { false }
     }
 
-    /// What somebody has to prove himself with.
+    /// Returns a new challenge: its expiry time, signed with `challengeKey`.
     package func challenge(now: Tick) -> Bytes {
         let end = Self.bytes(of: now.milliseconds + Self.challengeLifetimeMilliseconds)
         return Bytes(end + SecretDigest.of(end, key: challengeKey))
     }
 
-    /// Why a question is not answered; nil if it is.
+    /// Returns the reason for refusing a request; nil if the request is authenticated.
     package func refusal(_ request: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String?
     {
         switch key {
@@ -61,7 +59,7 @@ package struct JoinGate: Sendable {
         }
     }
 
-    /// A question as another member takes it, which gave this challenge.
+    /// Builds an authenticated request for the member that issued `challenge`.
     package func request(
         _ content: [UInt8], _ kind: PeerFrame, to challenge: Bytes
     ) -> AuthenticatedRequest {
@@ -85,7 +83,6 @@ package struct JoinGate: Sendable {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: number >> UInt64($0)) }
     }
 
-    /// Compares without telling by its time where the first difference is.
     private static func constantTimeEquals(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
         left.count == right.count && zip(left, right).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }

@@ -4,18 +4,18 @@
 package import Etcd
 internal import Storage
 
-/// What a member that is about to stop does, by what its cluster said of the declared number.
+/// The next step of a member that is about to stop, given the cluster's response to the declared replica count.
 package enum LeavingStep: Equatable, Sendable {
-    /// It stays a member, or is none any more.
+    /// Nothing to do: the member stays in the cluster, or has already been removed.
     case done
-    /// The number can't be that of this cluster's members.
+    /// The member stays, because the replica count is of a StatefulSet that does not match this cluster.
     case stays(String)
-    /// The cluster does not know the number yet.
+    /// The cluster has not adopted the replica count yet.
     case wait(String)
-    /// It is beyond the number: the others let it go once they need it no more.
+    /// The member is surplus, and the cluster removes it once that is safe.
     case leaving
 
-    /// - Parameter request: what the cluster was told last.
+    /// - Parameter request: the last declaration that was sent to the cluster.
     package init(
         _ response: DeclareMembersResponse, to request: DeclareMembersRequest, of name: String
     ) {
@@ -31,7 +31,7 @@ package enum LeavingStep: Equatable, Sendable {
         }
         let membership = DesiredMembership(
             members: response.members.map(MemberRow.init), declared: .anyNumber)
-        // The cluster has heard a later version: of a Kubernetes that was restored since.
+        // The cluster kept a count with a later version, which happens after Kubernetes is restored from a backup.
         self =
             membership.matches(statefulSet: request.statefulSet)
             ? .wait("the leader has not read the replica count yet")

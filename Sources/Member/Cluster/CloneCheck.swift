@@ -1,21 +1,21 @@
-// CloneCheck.swift: whether a process that connects under a member's id is that member, or a copy of it.
-// Belongs here: the decision and its text. Never here: who the members are (PeerDirectory.swift).
-// Why: a copy that is answered votes a second time, and a copy that is merely admitted replaces the connection of the
-// member itself. Members dial the URLs in their tables, so they never reach a copy that runs somewhere else.
+// CloneCheck.swift: decides whether a process that connects with a member's ID is that member or a clone of it.
+// Belongs here: the decision and its error message. Never here: the member list (PeerDirectory.swift).
+// Why: a clone that receives messages casts a second vote, and even admitting a clone replaces the real member's
+// connection. Members dial the URLs in their member tables, so they never reach a clone that runs elsewhere.
 
 internal import Calls
 internal import Etcd
 
-/// What this member knows about the id under which a process connects.
+/// What the local member knows about the member ID that a connecting process claims.
 struct CloneCheck {
-    /// The peer URLs of that member in this member's table.
+    /// The peer URLs that the local member table lists for the claimed ID.
     var listedURLs: [String]
-    /// The URL in the hello of that member's open connection on the same channel; nil if there is none.
+    /// The URL in the hello of an open connection with the same ID and channel; nil if there is none.
     var connectedFrom: String?
-    /// Whether there is no leader, and the two are the only voters: then this member has all that was committed.
+    /// Whether there is no leader and the peer is the only other voter, so that this member has every committed entry.
     var isOnlyOtherVoter = false
 
-    /// Why the caller is refused; nil if nothing marks it as a copy.
+    /// Returns the reason to refuse the peer; nil if there is no sign that it is a clone.
     func refusal(of hello: PeerHello) -> String? {
         #if SIMULATION
             if PeerBug.cloneAdmitted.isPlanted { return nil }

@@ -1,16 +1,16 @@
 // DataDirectory+Superseded.swift: a directory whose store must not be served, because a peer has the cluster's data.
-// Belongs here: the marker file, and keeping the store when the member rejoins. Never here: what counts as evidence
-// (Supersession.swift).
+// Belongs here: the marker file, and preserving the old store when the member rejoins. Never here: what counts as
+// evidence (Supersession.swift).
 
 package import Storage
 
 extension DataDirectory {
-    /// The marker file, whose text is the evidence.
+    /// The marker file, which contains a description of the `Supersession`.
     package var supersededPath: String { "\(path)/SUPERSEDED" }
 
     private static let evidenceBytesMax: UInt64 = 4096
 
-    /// The evidence that an earlier process has recorded; nil if there is none.
+    /// The reason that an earlier process recorded in the marker file; nil if there is no marker.
     package func supersession() throws(StorageError) -> String? {
         try onDisk { () throws(DiskError) -> String? in
             guard try disk.exists(supersededPath) else { return nil }
@@ -19,17 +19,17 @@ extension DataDirectory {
         }
     }
 
-    /// Records the evidence; durable when it returns.
+    /// Durably writes the marker file.
     package func record(_ supersession: Supersession) throws(StorageError) {
         try onDisk { () throws(DiskError) in
             try disk.replace(supersededPath, with: "\(supersession)\n")
         }
     }
 
-    /// Keeps the database under another name, and leaves a directory that can only rejoin.
+    /// Renames the database to preserve it, and leaves the directory in a state from which the member can only rejoin.
     ///
-    /// The marker goes last, so that the next start repeats what a crash has interrupted. While the directory has an
-    /// identity, the caller has to write the whole log into the database first.
+    /// The marker is removed last, so that the next start repeats the operation after a crash. If the directory still
+    /// has an identity, the caller must first apply the whole log to the database.
     ///
     /// - Returns: the new path of the database; nil if it was empty.
     package func setSupersededStoreAside() throws(StorageError) -> String? {

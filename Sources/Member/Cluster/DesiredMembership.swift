@@ -1,6 +1,6 @@
 // DesiredMembership.swift: which members should vote and which should leave under automatic membership.
-// Belongs here: the two rules. Never here: whether a change is safe now (ReconfigurationRules.swift), making it
-// (Replica+ScaleDown.swift).
+// Belongs here: the promotion and removal rules. Never here: whether a change is safe now (ReconfigurationRules.swift),
+// executing it (Replica+ScaleDown.swift).
 //
 // A member is never removed for being unresponsive, missing from DNS or told to stop: all of these also happen in a
 // partition or a rolling update. Only members outside the desired cluster size are removed.
@@ -9,9 +9,9 @@ package import Storage
 
 /// The desired cluster size.
 package struct DeclaredMembers: Equatable, Sendable {
-    /// 0 for any number.
+    /// The desired number of members; 0 if unrestricted.
     package let count: Int
-    /// The numbers of the pods that are to run; nil where no StatefulSet said so.
+    /// The pod ordinals that should be running; nil if the size did not come from a StatefulSet.
     package let pods: Range<Int64>?
 
     package static let anyNumber = DeclaredMembers(count: 0)
@@ -20,10 +20,10 @@ package struct DeclaredMembers: Equatable, Sendable {
         (self.count, self.pods) = (count, pods)
     }
 
-    /// Reads what was declared last.
+    /// Reads the most recently declared size.
     ///
-    /// A release that knows no numbers of pods may have noted the count, or an operator's word: so those that are to
-    /// run are counted from the first one, and only where the version is a StatefulSet's.
+    /// An operator, or a release that does not know pod ordinals, may have updated only the count. `pods` is therefore
+    /// derived from the first ordinal and the count, and only if the stored version comes from a StatefulSet.
     package init(_ meta: MetaTable) throws(StorageError) {
         let count = max(0, try meta.value(.declaredMembers) ?? 0)
         let start = try meta.value(.declaredPodsStart) ?? 0
@@ -43,13 +43,13 @@ package struct DesiredMembership: Sendable {
         (self.members, self.declared) = (members, declared)
     }
 
-    /// Those beyond the declared number, the first to leave first.
+    /// The members in excess of the desired size, in order of removal.
     ///
-    /// Names count as people and StatefulSets number them: n-2 comes before n-10. So with members n-0 to n-4 the last
-    /// ones leave, and one whose number is below the declared one never does.
+    /// Names are in natural sort order (n-2 before n-10), so the highest ordinals leave first, and a member whose
+    /// ordinal is below the desired size never leaves.
     ///
-    /// A pod that Kubernetes stops is beyond it even if there are not that many members yet: it would be missed as a
-    /// voter, and those that are to run may be about to join.
+    /// A pod that Kubernetes is stopping is surplus even if the cluster is below the desired size: it would become an
+    /// unavailable voter, and the pods that should run may be about to join.
     package var surplus: [MemberRow] {
         guard declared.count > 0 else { return [] }
         let ordered = members.sorted { Self.isBefore($0, $1) }
@@ -61,18 +61,18 @@ package struct DesiredMembership: Sendable {
         }.reversed()
     }
 
-    /// Who is to leave next; nil for nobody, or nobody yet.
+    /// The next member to remove; nil if none should be removed now.
     ///
     /// - Parameters:
-    ///   - down: those that have no connection with the leader.
-    ///   - responsive: those that answer it.
+    ///   - down: the members that are not connected to the leader.
+    ///   - responsive: the members that respond to the leader.
     package func nextToRemove(down: [UInt64], responsive: [UInt64]) -> MemberRow? {
         let surplus = surplus
-        // Without those that are down fewer have to agree to the next removal.
+        // Remove disconnected members first, which shrinks the quorum for the next removal.
         if let member = surplus.first(where: { down.contains($0.id) }) { return member }
         guard let next = surplus.first, next.role == .voter else { return surplus.first }
-        // Whoever is about to vote does so first: else one voter fewer could be lost meanwhile. But those that go end
-        // some time, ready or not, and must not take a quorum along.
+        // Pending promotions go first, or the cluster would temporarily tolerate one failure fewer. But surplus members
+        // eventually stop whether removed or not, so do not wait unless the remaining voters are a majority.
         let nextToRemove = surplus.map(\.id)
         let staying = members.filter { !nextToRemove.contains($0.id) }
         let isMajorityStaying = staying.count { $0.role == .voter } > surplus.count { $0.role == .voter }
@@ -92,9 +92,9 @@ package struct DesiredMembership: Sendable {
         return !pods.contains(ordinal)
     }
 
-    /// Whether all members that have started are named as the pods of one StatefulSet.
+    /// Whether all members that have started are named like pods of the given StatefulSet.
     ///
-    /// Else its number of pods is not that of the members: some may belong to another one.
+    /// If not, its replica count is not the cluster size: some members may belong to another StatefulSet.
     package func matches(statefulSet name: String) -> Bool {
         members.allSatisfy { member in
             let ordinal = member.name.dropFirst(name.count + 1)
@@ -103,19 +103,19 @@ package struct DesiredMembership: Sendable {
         }
     }
 
-    /// Whether a member of this name would be beyond the declared number as soon as it joined.
+    /// Whether a member with this name would be surplus as soon as it joined.
     package func isSurplus(joining name: String) -> Bool {
-        // Behind a member of the same name: else it would come, go, and come again.
+        // The highest ID sorts after a member of the same name; otherwise the joiner would be added and removed in a
+        // loop.
         let row = MemberRow(id: .max, name: name, peerURLs: [], clientURLs: [], role: .learner)
         return DesiredMembership(members: members + [row], declared: declared).surplus.contains {
             $0.id == .max
         }
     }
 
-    /// The learner that is to vote next, of those that have caught up; nil for none.
+    /// The next learner to promote among those that have caught up; nil if there is none.
     ///
-    /// A fourth voter would only be one more that has to agree: it waits as a learner until there is a fifth, or until
-    /// a voter goes.
+    /// A fourth voter only enlarges the quorum, so it stays a learner until a fifth is ready or a voter leaves.
     package func nextToPromote(among ready: [UInt64]) -> UInt64? {
         let leaving = surplus.map(\.id)
         let ready = ready.filter { !leaving.contains($0) }
@@ -125,7 +125,7 @@ package struct DesiredMembership: Sendable {
     }
 
     private static func isBefore(_ left: MemberRow, _ right: MemberRow) -> Bool {
-        // One that was added by hand and never started goes first.
+        // A member that was added manually and never started sorts last, so it is removed first.
         guard left.name.isEmpty == right.name.isEmpty else { return right.name.isEmpty }
         let (first, second) = (parts(of: left.name), parts(of: right.name))
         for (one, other) in zip(first, second) where one != other {
@@ -135,7 +135,7 @@ package struct DesiredMembership: Sendable {
         return (first.count, left.id) < (second.count, right.id)
     }
 
-    /// A name in runs of digits and of everything else.
+    /// Splits a name into runs of digits and runs of other characters.
     private static func parts(of name: String) -> [String] {
         var parts: [String] = []
         for character in name {

@@ -1,21 +1,18 @@
-// ForwardCodec.swift: forwarded requests and their answers as bytes, and back.
-// Belongs here: fields and their numbers. Never here: when something is forwarded (Replica+Forward.swift).
-// Requests travel as etcd's own messages, so both sides share one codec with clients: what a client sent is passed on
-// byte by byte.
-//
-// Whoever asked travels as a user's name, which the asking member has made sure of; tokens and passwords do not.
+// ForwardCodec.swift: the wire encoding of forwarded requests and their responses.
+// Belongs here: fields and their numbers. Never here: when a request is forwarded (Replica+Forward.swift).
+// Requests use etcd's own messages, so the client codec is reused and a client's bytes are forwarded unchanged. The
+// caller is sent as a user name that the forwarding member has authenticated, never as a token or password.
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
-//                                   9 modest  10 for API v2  11 for the format  12 fence  13 retry
-//   answers:  1 answer*    answer:  1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
+//                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
+//   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
-// Term and round are of the sender when it sends: to a leader an acknowledgement, as the answer to a heartbeat.
+// Term and round are the sender's at the time of sending; the leader treats them like a heartbeat response.
 
 internal import Calls
 package import Etcd
 internal import Raft
 
-/// A list of one kind of message.
 package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable {
     package var elements: [Element]
 
@@ -39,9 +36,8 @@ package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable 
     }
 }
 
-/// A forwarded request.
 package struct ForwardedRequestFields: WireMessage, Hashable {
-    /// The kinds of requests; numbers are never used again for another.
+    /// The request kinds; their numbers are never reused.
     enum Kind: UInt64 {
         case put = 1
         case deleteRange
@@ -79,19 +75,19 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var kind: UInt64 = 0
     package var message = Bytes()
     var nonce: UInt64 = 0
-    /// The user's name; empty if nobody has proven to be one.
+    /// The authenticated user's name; empty for an anonymous caller.
     var user = Bytes()
     var authRevision: UInt64 = 0
     var term: UInt64 = 0
     var round: UInt64 = 0
     var isLightlyLoaded = false
-    /// Whether the message is a command of API v2.
+    /// Whether the message is an API v2 command.
     ///
-    /// Older releases take it for the end of lease 0, which there never is: they refuse that, and go on.
+    /// Older releases decode it as a revocation of lease 0, which never exists, and so reject it harmlessly.
     var isV2 = false
-    /// Whether it is a `FormatRequest`, which older releases refuse in the same way.
+    /// Whether the message is a `FormatRequest`, which older releases also reject as a revocation of lease 0.
     var isFormat = false
-    /// The same for an `ArchiveRequest`.
+    /// Whether the message is an `ArchiveRequest`, which older releases also reject as a revocation of lease 0.
     var isArchive = false
     var isFence = false
     var isRetry = false
@@ -142,7 +138,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
 }
 
 extension ForwardedRequestFields {
-    /// The fields of a request; nil for what is never forwarded.
+    /// Returns nil for kinds of request that are never forwarded.
     package init?(_ request: ForwardedRequest) {
         sequence = request.sequence
         term = request.sent.term
@@ -183,7 +179,7 @@ extension ForwardedRequestFields {
             set(.leaseRevoke, command)
             isV2 = true
         case .format(let message):
-            // Not the client's own bytes, which may have a field 1.
+            // Re-encode: the client's bytes may contain a field 1, which older releases would read as a lease ID.
             (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
             isFormat = true
         case .archive(let message):
@@ -216,9 +212,7 @@ extension ForwardedRequestFields {
         if self.message.isEmpty { self.message = Bytes(message.encoded()) }
     }
 
-    /// The request, as a member's.
-    ///
-    /// - Throws: what `body` throws.
+    /// Decodes the request, with the forwarding member as its origin.
     func request(from member: UInt64) throws(WireError) -> ReplicaRequest {
         var request = ReplicaRequest(
             origin: .member(member, sequence: sequence), body: try body(), byteCount: message.count,
@@ -231,9 +225,9 @@ extension ForwardedRequestFields {
         return request
     }
 
-    /// What is asked for.
+    /// Decodes the request body.
     ///
-    /// - Throws: `unknownKind` for a kind of a newer version; otherwise what is wrong with the message.
+    /// - Throws: `unknownKind` for a kind that only a newer release knows, or the message's decoding error.
     func body() throws(WireError) -> ReplicaRequest.Body {
         if isV2 { return .v2(try V2Command(decoding: message.array)) }
         if isFormat { return .format(try FormatRequest(decoding: message.array)) }
@@ -289,18 +283,17 @@ extension ForwardedRequestFields {
         }
     }
 
-    /// On whose authority the request is carried out: what the asking member says, for members trust each other.
+    /// The identity under which the request executes, as stated by the forwarding member; members trust each other.
     var principal: Principal {
         guard !user.isEmpty else { return .anonymous }
         return .user(Caller(name: user.array, revision: authRevision))
     }
 }
 
-/// The answer to a forwarded request.
 package struct ForwardedResponseFields: WireMessage, Hashable {
     var sequence: UInt64 = 0
     var index: UInt64 = 0
-    /// 0 a message, 1 not taken, otherwise 1 and the gRPC code of a failure.
+    /// 0 for a response message, 1 for `notTaken`, otherwise 1 plus the gRPC code of the failure.
     var outcome: UInt64 = 0
     var message = Bytes()
     var text = ""
@@ -336,7 +329,6 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
 }
 
 extension ForwardedResponseFields {
-    /// The fields of an answer.
     package init(_ response: ForwardedResponse) {
         sequence = response.sequence
         index = response.index
@@ -351,7 +343,7 @@ extension ForwardedResponseFields {
         }
     }
 
-    /// The answer; nil if it names a gRPC code that there is not, or a round that can't be.
+    /// The decoded response; nil if its gRPC code is unknown or its round is out of range.
     package var response: ForwardedResponse? {
         guard round <= MessageFields.countMax else { return nil }
         let content: RequestOutcome
@@ -370,9 +362,9 @@ extension ForwardedResponseFields {
 }
 
 extension ReplicaRequest {
-    /// Takes in the requests that a member has forwarded; returns the answers to those for which there is no room.
+    /// Decodes and enqueues forwarded requests; returns error responses for those that did not fit in the queue.
     ///
-    /// - Parameter add: leaves those in the list.
+    /// - Parameter add: enqueues the requests, and leaves the rejected ones in the array.
     package static func take(
         forwarded bytes: [UInt8], from member: UInt64, _ add: (inout [ReplicaRequest]) -> Void
     ) throws(WireError) -> [ForwardedResponse] {

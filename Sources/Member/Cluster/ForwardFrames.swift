@@ -1,27 +1,26 @@
-// ForwardFrames.swift: what a turn forwards and answers, cut into frames that the channel takes.
-// Belongs here: cutting, and joining again. Never here: the fields (ForwardCodec.swift), sending (PeerNetwork).
-// Source: Rules.md G12: answers are not limited, so one may be larger than any frame.
+// ForwardFrames.swift: splits a turn's forwarded requests and responses into frames within the channel's size limit.
+// Belongs here: splitting and reassembly. Never here: the fields (ForwardCodec.swift), sending (PeerNetwork).
+// Source: Rules.md G12: responses have no size limit, so a response may be larger than any frame.
 //
-//   answers:  responsesPart* answers     the parts and the last frame's bytes together are one list
+//   responses:  responsesPart* responses     the concatenated payloads form one encoded list
 
 internal import Calls
 package import Etcd
 internal import Storage
 
-/// Cuts lists of requests and answers into frames.
 package enum ForwardFrames {
-    /// Bytes above which a frame takes no further request or answer: a fifth of what the channel allows.
+    /// The size at which a new frame is started: a fifth of the channel's limit.
     static let frameBytesMax = 4 << 20
-    /// Bytes of the largest request that is passed on: no larger one fits into the log either.
+    /// The largest request that is forwarded; a larger one would not fit in the log either.
     package static let requestBytesMax = 16 << 20
-    /// Bytes of the largest answer that is passed on: what the asking member holds until all of it came.
+    /// The largest response that is returned; the forwarding member buffers it until it is complete.
     ///
-    /// As much may wait for a connection beyond its usual bound, so that one of them holds up no other.
+    /// A connection may exceed its usual queue limit by this much, so that one large response does not block others.
     package static let responseBytesMax = 256 << 20
 
-    /// The frames for requests, each with the sequences that it carries.
+    /// Builds the frames for requests, each with the sequence numbers that it carries.
     ///
-    /// - Parameter compresses: whether the receiver takes `compressedRequests`.
+    /// - Parameter compresses: whether the receiver supports `compressedRequests`.
     package static func frames(
         of requests: [ForwardedRequestFields], compresses: Bool = false
     ) -> [(frame: PeerFrame.Content, sequences: [UInt64])] {
@@ -33,14 +32,14 @@ package enum ForwardFrames {
         }
     }
 
-    /// The list of requests in a frame of the kind `compressedRequests`.
+    /// Decompresses a `compressedRequests` frame into an encoded request list.
     package static func expand(_ payload: [UInt8]) throws(WireError) -> [UInt8] {
         guard let list = CompressedBlock.decompress(payload, bytesMax: requestBytesMax + frameBytesMax)
         else { throw .unknownKind(UInt64(PeerFrame.compressedRequests.rawValue)) }
         return list
     }
 
-    /// The frames for answers; they belong together.
+    /// Builds the frames for responses, which must be sent together and in order.
     package static func frames(of responses: [ForwardedResponse]) -> [PeerFrame.Content] {
         let fields = responses.map { ForwardedResponseFields(limitingSize($0)) }
         return split(fields) { $0.message.count + $0.text.utf8.count }.flatMap { group in
@@ -60,7 +59,7 @@ package enum ForwardFrames {
         return frames
     }
 
-    /// What is sent in place of a large response for which there is no memory; a small one stays as it is.
+    /// Replaces a large response with an error, for use when memory is short; a small response is unchanged.
     package static func droppingIfLarge(_ response: ForwardedResponse) -> ForwardedResponse {
         guard response.byteCount > ClientMemory.smallBytesMax else { return response }
         return replacing(response, by: EtcdError.responseDropped.status)
@@ -82,7 +81,7 @@ package enum ForwardFrames {
             sent: response.sent)
     }
 
-    /// Groups of neighbours, each with one element at least and about `frameBytesMax` bytes at most.
+    /// Splits elements into consecutive, nonempty groups of at most about `frameBytesMax` bytes.
     private static func split<Element>(
         _ elements: [Element], size: (Element) -> Int
     ) -> [ArraySlice<Element>] {
@@ -101,25 +100,23 @@ package enum ForwardFrames {
         return groups
     }
 
-    /// What the numbers and tags of an element take at most.
+    /// An upper bound on the encoding overhead (tags and numeric fields) of one element.
     private static let elementBytes = 64
 }
 
-/// The parts of a list of answers that came so far; confined to its connection's event loop.
+/// Reassembles a response list from its frames; confined to its connection's event loop.
 package final class ResponseAssembler {
     private var bytes: [UInt8] = []
 
     package init() {}
 
-    /// Keeps a part.
-    ///
-    /// - Throws: if no honest member sends so much.
+    /// Appends a part; throws if the total exceeds `ForwardFrames.responseBytesMax`.
     package func add(_ part: [UInt8]) throws(WireError) {
         guard bytes.count + part.count <= ForwardFrames.responseBytesMax else { throw .tooManyItems }
         bytes += part
     }
 
-    /// The whole list, with its last bytes.
+    /// Appends the final frame, returns the complete encoded list, and resets the assembler.
     package func join(_ last: [UInt8]) -> [UInt8] {
         defer { bytes = [] }
         return bytes.isEmpty ? last : bytes + last

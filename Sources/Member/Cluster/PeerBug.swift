@@ -1,15 +1,14 @@
 // PeerBug.swift: planted bugs in what a member concludes from its peers.
-// Belongs here: their names. Never here: what each does, which stands where it is planted.
-// They show only after an operator's accident, which no scenario has: PeerAccidentTests.swift looks for them.
+// Belongs here: their names. Never here: their implementations, which are at the code that they break.
+// Only operator errors trigger them, and no simulation scenario has those; PeerAccidentTests.swift detects them.
 
 #if SIMULATION
-    /// A bug in the handling of evidence from peers.
     enum PeerBug: String, CaseIterable, Sendable {
-        /// A single-node cluster ignores members of the cluster that it has forgotten.
+        /// A re-bootstrapped single-node cluster ignores connections from members of its former, larger cluster.
         case supersessionIgnored
         /// A member of another incarnation stops a cluster that has several members.
         case strayStopsCluster
-        /// A copy of a member is answered at the URL that it names.
+        /// A clone of a member is admitted, and is sent messages at the URL that it advertises.
         case cloneAdmitted
         /// The leader does not notice that a member's log went backwards.
         case lostEntriesUnnoticed
@@ -18,7 +17,7 @@
         /// A migration continues on pages that lack entries which etcd has committed.
         case outdatedPagesAccepted
 
-        /// The bug of the worlds that one test runs; other tests of the process do not see it.
+        /// The bug planted in the current test's worlds; task-local, so other tests in the process are unaffected.
         @TaskLocal static var planted: PeerBug?
 
         var isPlanted: Bool { Self.planted == self }

@@ -1,43 +1,42 @@
-// PeerDirectory.swift: who belongs to the cluster, as far as this member knows.
-// Belongs here: admission. Never here: connections (PeerNetwork.swift), the table itself (Storage).
-// Source: Rules.md K5: an id that was removed never comes back. A member that was away may meet one that the
-// others added meanwhile and that leads now: etcd takes whoever knows the cluster's id and was not removed, too.
-// A member that joins repeats the log from its beginning: until its own addition its tables are those of a time before
-// it, and who told it of the cluster knew better.
+// PeerDirectory.swift: the cluster's members as known to this member, and which peers may connect.
+// Belongs here: admission. Never here: connections (PeerNetwork.swift), the member table itself (Storage).
+// Source: Rules.md K5: a removed ID is never reused. A member that was offline may find that the leader is a member
+// that was added meanwhile; etcd also admits any peer that knows the cluster ID and was not removed.
+// A joining member replays the log from the start, so until it applies its own addition, its member table is older than
+// the member list that it received when joining.
 
 package import Calls
 package import Etcd
 package import Raft
 package import Storage
 
-/// The members that may connect to this one; confined to the loop of their connections.
+/// The members that may connect to this one; confined to the event loop of the peer connections.
 package final class PeerDirectory {
     private var rows: [MemberRow]
-    /// Whom this member was told of when it joined, as long as its tables are older than that.
+    /// The member list received when joining; cleared once the local member table has caught up with it.
     private var seedMembers: [MemberRow]
     private var removed: [UInt64] = []
-    /// The database has named the members; before, they are whom this member was told of.
+    /// Whether `rows` comes from the database rather than from the initial or seed member list.
     private var isKnown = false
 
-    /// Members that this one does not know yet, or not at that URL, admitted while it heard of no other leader.
+    /// Peers with an unknown ID or URL that were admitted while this member knew of no other leader.
     private var provisionalPeers: [MemberRow] = []
 
-    /// Members that took part in the agreement since this process began; at most the members known.
+    /// Known members that have taken part in consensus since this process started.
     private var participants: [UInt64] = []
-    /// Whether there may be a founder that has not published its client URLs: until then only `participants` tells
-    /// whether it took part.
+    /// Whether an initial member may not have published its client URLs, so only `participants` shows that it ran.
     private var awaitsInitialMembers = true
 
-    /// Why this member must not go on; once set, nobody is admitted or answered.
+    /// Evidence that this member's data is superseded; once set, no peer is admitted or gets a bootstrap response.
     private var supersession: Supersession?
     /// The peer URLs that this process advertises; empty if they are not to be checked.
     private var ownURLs: [String] = []
-    /// With how many members, itself included, this one bootstrapped its cluster; 0 if it did not.
+    /// The number of initial members, including this one; 0 if this member did not bootstrap the cluster.
     package private(set) var initialMemberCount = 0
     private var beganEmpty = false
-    /// Whether it migrated as the only member, from a server that had run; a restore that never ran is deliberate.
+    /// Whether this member migrated alone from an etcd server that had run, as opposed to a fresh, deliberate restore.
     private var migratedAsSingleNode = false
-    /// What this member agreed on when its cluster came from etcd.
+    /// The persisted outcome of the migration from etcd; nil if there was none.
     package private(set) var migrationState: MigrationState?
 
     private let ownID: UInt64
@@ -48,13 +47,12 @@ package final class PeerDirectory {
     private static let provisionalPeersMax = 8
 
     /// - Parameters:
-    ///   - rows: whom this member founds the cluster with, or was told of when it joined.
-    ///   - ownID: this member.
-    ///   - isBootstrapping: this member founds the cluster with these, and began without anything. One that began
-    ///     with data must not say so, not even in the moments before its own tables have told it the members:
-    ///     whoever lost its disk would take its word for that of a new cluster, and vote.
-    ///   - isUndecided: this founder began with as little as `OpenedStore.isUndecided` means.
-    ///   - status: tells who leads.
+    ///   - rows: the initial members, or the member list received when joining.
+    ///   - isBootstrapping: whether this is an initial member that started without data. A member with data must never
+    ///     claim this, even before it has read its member table: a peer that lost its disk would conclude that the
+    ///     cluster is new, and vote.
+    ///   - isUndecided: whether this is an initial member for which `OpenedStore.isUndecided` holds.
+    ///   - status: the source of the current leader.
     init(
         _ rows: [MemberRow], ownID: UInt64, isBootstrapping: Bool, isUndecided: Bool = false,
         status: SharedStatus
@@ -67,11 +65,9 @@ package final class PeerDirectory {
         self.status = status
     }
 
-    /// What a member knows at its start, by the two halves of its directory.
+    /// Creates the directory at startup from the identity file and the opened store.
     ///
-    /// - Parameters:
-    ///   - urls: the peer URLs that this process advertises.
-    ///   - migrationState: what it agreed on when its cluster came from etcd.
+    /// - Parameter urls: the peer URLs that this process advertises.
     package convenience init(
         _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus,
         advertising urls: [String] = [], migrationState: MigrationState? = nil
@@ -89,13 +85,13 @@ package final class PeerDirectory {
         checkOwnURL()
     }
 
-    /// Whether this process bootstraps a cluster as its only member, with nobody to ask whether there is one already.
+    /// Whether this process bootstraps a single-node cluster, so that no peer can say if the cluster already exists.
     package var bootstrapsSingleNode: Bool { initialMemberCount == 1 && beganEmpty }
 
-    /// The members now, by ascending id.
+    /// The current members, by ascending ID.
     package var members: [MemberRow] { rows }
 
-    /// Whom this member connects to: the members it knows, and those that it was only told of or only met.
+    /// The peers to dial: current members, seed members and provisional peers.
     package var reachable: [MemberRow] {
         var found = rows
         for row in seedMembers where !found.contains(where: { $0.id == row.id }) { found.append(row) }
@@ -116,7 +112,7 @@ package final class PeerDirectory {
         awaitsInitialMembers = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
         let isCurrent = rows.contains { $0.id == ownID } || removed.contains(ownID)
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.id) }
-        // The leader's own addition, or its move, may be still to come.
+        // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
         provisionalPeers.removeAll { peer in
             peer.id != status.leader || removed.contains(peer.id)
                 || urls(of: peer.id).contains { peer.peerURLs.contains($0) }
@@ -130,7 +126,7 @@ package final class PeerDirectory {
             status.isUnreached && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
     }
 
-    /// Takes the hello of any member that connects, before its ids are checked; returns new evidence against this one.
+    /// Checks any peer's hello, before its IDs are validated; returns new evidence that the local data is superseded.
     package func detectSupersession(
         _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil, by identity: Identity
     ) -> Supersession? {
@@ -145,7 +141,7 @@ package final class PeerDirectory {
         return supersession
     }
 
-    /// The same for the request of a member that waits to migrate etcd's data.
+    /// Checks a migration request; returns new evidence that the local data is superseded.
     package func detectSupersession(
         _ request: MigrationRequest, presenting certificate: (any HostCertificate)? = nil,
         by identity: Identity
@@ -165,18 +161,18 @@ package final class PeerDirectory {
             leadsAsSoleVoter: isKnown && status.readsLocally && !status.hasLocalCorruption)
     }
 
-    /// Whether a member's data comes from another migration of the same etcd cluster than this one's.
+    /// Whether the peer's data comes from a different migration of the same etcd cluster.
     ///
-    /// Incarnations tell the two apart as well, but only from the first commit on.
+    /// Incarnations also distinguish migrations, but only after the first commit.
     package func isFromOtherMigration(_ hello: PeerHello) -> Bool {
         let (own, theirs) = (status.migration, hello.history.migration)
         return own != 0 && theirs != 0 && own != theirs
     }
 
-    /// Notes who takes part in the agreement, for whoever did can't be without data unless it lost its disk.
+    /// Records that the sender has taken part in consensus, and so can be without data only after losing its disk.
     ///
-    /// A vote and the word that entries were accepted leave once they are on the disk, and a leader speaks once its own
-    /// vote is. Called for every message; it only reads a flag once all initial members have published their URLs.
+    /// Votes and append acknowledgements are sent only after they are persisted, and a leader has persisted its own
+    /// vote. Called for every message; once all initial members have published their URLs, it only reads a flag.
     package func note(_ message: Message) {
         guard awaitsInitialMembers else { return }
         switch message.body {
@@ -191,10 +187,10 @@ package final class PeerDirectory {
         participants.append(member)
     }
 
-    /// What this member tells one that starts without data (K10); nil if it knows nothing itself.
+    /// The response to a member that starts without data (K10); nil if this member has no reliable information.
     package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse? {
         let hasTakenPart = participants.contains(request.memberID)
-        // A table of the past may lack a member, or have one as not started that has since lost its disk.
+        // An outdated member table may omit a member, or list it as unstarted although it ran and then lost its disk.
         let mayRespond = seedMembers.isEmpty && (isKnown || isBootstrapping || isUndecided)
         guard mayRespond || hasTakenPart, supersession == nil else { return nil }
         var response = BootstrapResponse.empty
@@ -204,15 +200,14 @@ package final class PeerDirectory {
         response.isUndecided = !isKnown && !isBootstrapping
         response.hasParticipated = hasTakenPart
         guard isKnown else { return response }
-        // A new leader's table may be of the past, too, until an entry of its own term is committed.
+        // A new leader's member table may be stale until an entry of its own term is committed.
         response.mayBeStale = status.leader != ownID || status.appliedTerm != status.term
         response.members = rows.map(WireMember.init)
         response.isRemoved = request.memberID != 0 && removed.contains(request.memberID)
         return response
     }
 
-    /// What this member tells one that looks for a cluster; nil as long as it knows no more than what it was told
-    /// itself.
+    /// The response to a discovery probe; nil while this member has only the member list that it received on joining.
     package func participantResponse(of identity: Identity, named name: String, challenge: Bytes)
         -> ParticipantResponse?
     {
@@ -227,11 +222,11 @@ package final class PeerDirectory {
         }
     }
 
-    /// Whether a member that introduces itself may stay.
+    /// Decides whether to admit a peer that has sent its hello.
     ///
     /// - Parameters:
-    ///   - certificate: what it showed; nil where certificates don't tell members apart.
-    ///   - connectedFrom: the URL in the hello of its open connection on the same channel, if there is one.
+    ///   - certificate: the peer's certificate; nil if certificates do not identify individual members.
+    ///   - connectedFrom: the URL in the hello of the peer's open connection on the same channel, if there is one.
     package func admits(
         _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil,
         connectedFrom: String? = nil
@@ -283,7 +278,7 @@ package final class PeerDirectory {
         return .accept
     }
 
-    /// What to tell a member that was removed, whomever it wants to speak to; nil if it was not, as far as is known.
+    /// The refusal message for a removed member, whichever member its hello addresses; nil if not known to be removed.
     package func removal(of hello: PeerHello) -> String? {
         guard hello.channel != .bootstrap, status.isSameIncarnation(hello.history.incarnation),
             !isFromOtherMigration(hello)
@@ -296,34 +291,32 @@ package final class PeerDirectory {
             ? "member \(member.idText) was removed from the cluster; its ID cannot be reused" : nil
     }
 
-    /// Whether a machine that asks for a member's place showed that member's certificate.
+    /// Whether a process that asks to replace a member presented a certificate that is valid for that member.
     package func isMember(_ id: UInt64, presenting certificate: (any HostCertificate)?) -> Bool {
         guard let certificate, let row = members.first(where: { $0.id == id }) else { return true }
         return certificate.isForMember(at: row.peerURLs)
     }
 
-    /// Where a member is known to be.
     private func urls(of member: UInt64) -> [String] {
         (rows + seedMembers).filter { $0.id == member }.flatMap(\.peerURLs)
     }
 
-    /// Whether one that is not known, or at another URL, may have been added or moved while this member was away.
+    /// Whether a peer with an unknown ID or URL may have been added or moved while this member was offline.
     ///
-    /// Not while a member that is known leads: that one will tell who belongs to the cluster. Whoever tells news has a
-    /// log that this one would vote for, unlike the old copy of a member that moved. Such a copy must get no message:
-    /// it would vote, and has forgotten what it acknowledged. And whoever tells news knows the incarnation, which is in
-    /// every member's data and nowhere else: a certificate for the host that somebody names himself shows no more than
-    /// that he owns it.
+    /// False while another member is known to lead, because that leader will replicate the membership. Otherwise the
+    /// peer needs a log that this member would vote for. That excludes a stale clone of a moved member, which must get
+    /// no messages: it would vote without the entries that the real member acknowledged. The peer must also know the
+    /// incarnation, which only members' data contains; a certificate for a self-declared host proves only ownership of
+    /// that host.
     ///
-    /// Where two vote, this member has all that was committed, and no copy of the other one can undo it: there a log
-    /// that is behind will do. With a wrong URL in the table the other one would else be cut off for good, for without
-    /// it nobody can correct that.
+    /// With two voters, this member has every committed entry and no clone of the other voter can undo one, so a
+    /// lagging log is accepted. Otherwise a wrong URL in the table would cut off the other voter permanently, because
+    /// correcting the URL needs its vote.
     ///
-    /// Without data of its own, or with a page of it that can't be read, this member knows no incarnation, and in the
-    /// midst of an upgrade nobody may: the first leader that has the new release draws it. Then one that is not known
-    /// may send the log, whatever it says of its own, and that is all that this member needs. Requests and questions
-    /// for pages it takes from nobody. One that is known at another URL shows its log in any case: it may be the old
-    /// copy.
+    /// This member knows no incarnation if it has no data or cannot read a page. During an upgrade no member may know
+    /// one, because the first upgraded leader generates it. An unknown peer is then admitted regardless of its log, but
+    /// only on the log channel, which is all that this member needs; forwarded requests and page requests are refused.
+    /// A known member at a new URL still needs an up-to-date log, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
         let leader = status.leader
         let incarnation = status.incarnation
@@ -336,13 +329,12 @@ package final class PeerDirectory {
         return incarnation == hello.history.incarnation && isUpToDate
     }
 
-    /// Whether this member and one other are all that vote.
     private func isOnlyOtherVoter(_ member: UInt64) -> Bool {
         let voters = rows.filter { $0.role == .voter }.map(\.id)
         return isKnown && voters.count == 2 && voters.contains(ownID) && voters.contains(member)
     }
 
-    /// Notes where to answer one that was admitted.
+    /// Records the URL at which to reach a peer that was admitted with an unknown ID or URL.
     private func addProvisionalPeer(_ hello: PeerHello) {
         provisionalPeers.removeAll { $0.id == hello.from }
         if provisionalPeers.count == Self.provisionalPeersMax { provisionalPeers.removeFirst() }
@@ -352,34 +344,33 @@ package final class PeerDirectory {
                 role: .voter))
     }
 
-    /// Whether a member that connected names a URL at which this one does not look for it.
+    /// Whether a connected peer advertises a URL that this member does not dial.
     package func hasUnknownURL(_ hello: PeerHello) -> Bool {
         guard !hello.url.isEmpty, !removed.contains(hello.from) else { return false }
         let provisionalURLs = provisionalPeers.filter { $0.id == hello.from }.flatMap(\.peerURLs)
         return !(urls(of: hello.from) + provisionalURLs).contains(hello.url)
     }
 
-    /// Whether one that was admitted is not among the members known, or not at that URL.
     package func isProvisionalPeer(_ member: UInt64) -> Bool {
         return provisionalPeers.contains { $0.id == member }
     }
 }
 
-/// What a member showed when it connected.
+/// The certificate that a peer presented when it connected.
 package protocol HostCertificate {
-    /// Whether it is for a host name or an IP address.
+    /// Whether the certificate is valid for a host name or an IP address.
     func isFor(_ host: String) -> Bool
 }
 
 extension HostCertificate {
-    /// Whether it is for a host of these peer URLs.
+    /// Whether the certificate is valid for the host of any of these peer URLs.
     package func isForMember(at urls: [String]) -> Bool {
         urls.contains { EndpointURL(valid: $0).map { isFor($0.certificateHost) } ?? false }
     }
 }
 
 extension PeerHistory {
-    /// What other members are told of this one's data.
+    /// Summarizes the local data for the hello that is sent to peers.
     package init(_ status: SharedStatus) {
         let last = status.last
         self.init(

@@ -1,7 +1,7 @@
-// RaftMessageCodec.swift: messages of the consensus core as bytes, and back.
-// Belongs here: bytes out of the buffers of connections. Never here: connections (Transport), which field says what
-// (MessageFields.swift).
-// The format is that of Message+Bytes.swift, and behind it: 12 the cluster's incarnation  13 whether the disk is full
+// RaftMessageCodec.swift: the wire encoding of Raft messages.
+// Belongs here: encoding, and decoding from connection buffers. Never here: connections (Transport), the meaning of the
+// fields (MessageFields.swift).
+// The format is that of Message+Bytes.swift, followed by: 12 the cluster's incarnation  13 whether the disk is full
 // 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
 // 16 the newest format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
 //   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one
@@ -10,23 +10,23 @@ internal import Etcd
 package import Raft
 internal import Storage
 
-/// What each message of the consensus core tells of its sender besides.
+/// Metadata that the sender attaches to each Raft message.
 package struct SenderStamp: Hashable, Sendable {
-    /// Of its cluster; 0 if it does not know it.
+    /// The incarnation of the sender's cluster; 0 if unknown.
     var incarnation: UInt64 = 0
-    /// Its disk has no space for what grows the store.
+    /// Whether the sender's disk has no space for writes that grow the store.
     var isDiskFull = false
-    /// The receiver acknowledged committed entries through this one, and no longer has them; zero otherwise.
+    /// The last committed entry that the receiver acknowledged and then lost; zero if it lost none.
     var lostThrough = EntryID.zero
-    /// The newest format to which it lets the cluster go.
+    /// The newest store format that the sender allows the cluster to use.
     var acceptedFormat = StoreFormat.plain
-    /// The receipts that it has of the entries in the message.
+    /// The sender's receipts for the entries in the message.
     var receipts: [EntryReceipts] = []
-    /// Only heartbeats, votes and their responses have it.
+    /// Set only on heartbeats, vote requests and their responses.
     var capacity = MemberCapacity()
 }
 
-/// A message of the consensus core as it is sent: its fields, its entries, and the sender's stamp.
+/// A Raft message as it is sent: its fields, its entries, and the sender's stamp.
 package struct RaftMessageFields: WireMessage, Hashable {
     struct EntryFields: WireMessage, Hashable {
         var term: UInt64 = 0
@@ -116,7 +116,6 @@ package struct RaftMessageFields: WireMessage, Hashable {
 }
 
 extension RaftMessageFields {
-    /// The fields of a message.
     package init(_ message: Message, stamp: SenderStamp) {
         self.stamp = stamp
         plain = MessageFields(message)
@@ -128,7 +127,7 @@ extension RaftMessageFields {
         }
     }
 
-    /// The message; nil if it is of a kind this version does not know, or can't be an honest member's.
+    /// The decoded message; nil if its kind is unknown to this release or its fields are invalid.
     package var message: Message? {
         plain.message(entryCount: entries.count) { index in
             let entry = entries[index]

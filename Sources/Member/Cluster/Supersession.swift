@@ -1,42 +1,41 @@
-// Supersession.swift: evidence that a single-node cluster stands in the place of a larger one that it has forgotten.
-// Belongs here: the decision and its text. Never here: the marker file (DataDirectory+Superseded.swift), stopping.
-// Why: the first member of a cluster that grew by `member add` names only itself in --initial-cluster. After the loss
-// of its disk it has nobody to ask, and bootstraps the same ids again. Only the members that dial it know better.
+// Supersession.swift: detects a single-node cluster that was bootstrapped in place of an existing, larger cluster.
+// Belongs here: the decision and its message. Never here: the marker file (DataDirectory+Superseded.swift), stopping.
+// Why: the first member of a cluster that grew by `member add` lists only itself in --initial-cluster. After losing its
+// disk it has no peer to ask, and bootstraps the same IDs again. Only the members that dial it can reveal this.
 
 internal import Calls
 internal import Etcd
 internal import Storage
 
-/// A peer's evidence that this member must not go on with its store.
+/// Evidence from a peer that this member must stop serving its store.
 package struct Supersession: Equatable, Sendable, CustomStringConvertible {
-    /// What the peer has.
+    /// The kind of data that the peer has.
     enum Evidence: Equatable, Sendable {
         /// Data of another incarnation under the same cluster id.
         case otherIncarnation
-        /// Data of a cluster with another id, in which this member's id has this address.
+        /// Data of a cluster with another ID, which lists this member's ID at this address.
         case otherCluster(UInt64)
-        /// Data of this incarnation, although the member that leads alone has never added it.
+        /// Data of this incarnation, although this member, the sole voter and leader, has no record of adding the peer.
         case forgottenMember
         /// etcd's data under the same cluster id.
         case etcdData
     }
 
-    /// What this member knows of itself.
     struct LocalState {
         var identity: Identity
         var members: [MemberRow]
         var removed: [UInt64] = []
-        /// Whether it bootstrapped or migrated its cluster as the only member.
+        /// Whether this member bootstrapped or migrated its cluster as the only member.
         var isSoleInitialMember = false
-        /// Whether this process began without data.
+        /// Whether this process started without data.
         var beganEmpty = false
         var incarnation: UInt64 = 0
-        /// Whether it is the only voter and leads, so that its table has every member that was ever added.
+        /// Whether this member leads as the sole voter, so that its table has every member that was ever added.
         var leadsAsSoleVoter = false
 
-        /// Whether no other member has ever joined the cluster that it bootstrapped.
+        /// Whether no other member has ever joined the cluster that this member bootstrapped.
         ///
-        /// Once one has, the cluster stands on more than one command line, and a stale process must not stop it.
+        /// Once another member has joined, the cluster is evidently intended, and a stale process must not stop it.
         var hasAlwaysBeenSingleNode: Bool {
             #if SIMULATION
                 if PeerBug.strayStopsCluster.isPlanted { return isSoleInitialMember }
@@ -55,7 +54,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
     let member: UInt64
     let url: String
 
-    /// Judges the hello of a member that connects; nil if it is no evidence.
+    /// Evaluates a connecting peer's hello; nil if it is no evidence of supersession.
     init?(_ hello: PeerHello, to local: LocalState) {
         #if SIMULATION
             if PeerBug.supersessionIgnored.isPlanted { return nil }
@@ -65,7 +64,8 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             !local.knows(hello.from)
         else { return nil }
         if hello.clusterID != local.identity.clusterID {
-            // With data from an earlier process, this store may be the real one, and the other cluster the mistake.
+            // If this process started with data, the local store may be the real one and the other cluster the
+            // accident.
             guard local.hasAlwaysBeenSingleNode, local.beganEmpty, hello.to == local.identity.memberID else {
                 return nil
             }
@@ -81,7 +81,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         (member, url) = (hello.from, hello.url)
     }
 
-    /// Judges the request of a member that waits to migrate etcd's data; nil if it is no evidence.
+    /// Evaluates the request of a peer that waits to migrate etcd's data; nil if it is no evidence of supersession.
     init?(_ request: MigrationRequest, to local: LocalState) {
         guard request.clusterID == local.identity.clusterID, local.hasAlwaysBeenSingleNode,
             !local.knows(request.from)
@@ -91,7 +91,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
 
     /// The evidence in one sentence, without a remedy.
     package var description: String {
-        // The URL is the peer's own word, and goes into a file that people read.
+        // Validate the URL: it is supplied by the peer, and is written to a file that operators read.
         let location = EndpointURL(valid: url).map { " at \($0)" } ?? ""
         let finding =
             switch evidence {

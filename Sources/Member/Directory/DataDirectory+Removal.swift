@@ -1,5 +1,5 @@
-// DataDirectory+Removal.swift: a directory whose member was removed from its cluster, and may join it again.
-// Belongs here: the file that says so, and making the directory anew. Never here: when a member may join (Settings).
+// DataDirectory+Removal.swift: the data directory of a member that was removed from its cluster and may rejoin.
+// Belongs here: the marker REMOVED, and reinitializing the directory. Never here: when a member may join (Settings).
 
 package import Storage
 
@@ -8,7 +8,7 @@ extension DataDirectory {
 
     private var removalMark: String { "\(path)/\(Self.removalName)" }
 
-    /// Whether its member was removed: nobody needs its data any more.
+    /// Whether the directory's member was removed from the cluster, so that its data may be discarded.
     package func wasRemoved() throws(StorageError) -> Bool {
         do throws(DiskError) {
             return try disk.exists(removalMark)
@@ -17,7 +17,7 @@ extension DataDirectory {
         }
     }
 
-    /// Notes that the cluster has removed this member.
+    /// Durably records that the cluster has removed this member.
     package func noteRemoval() throws(StorageError) {
         do throws(DiskError) {
             let file = try disk.open(removalMark, create: true)
@@ -33,9 +33,9 @@ extension DataDirectory {
         }
     }
 
-    /// Makes the directory that of a member that has nothing yet; what a removed one had goes.
+    /// Initializes the directory for a new member, deleting the data of a removed member.
     ///
-    /// The mark of the removal goes last: whatever a crash leaves is of a removed member, and is removed again.
+    /// The removal marker is deleted last, so that after a crash the next start deletes any leftovers again.
     package func initialize(as identity: StoredIdentity) throws(StorageError) {
         if try wasRemoved() { try removeStore() }
         try setIdentity(identity)

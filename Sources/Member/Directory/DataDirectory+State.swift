@@ -1,14 +1,14 @@
-// DataDirectory+State.swift: which of a member's files are there, as the start decision needs to know it.
-// Belongs here: the marker NEW, and classifying the files. Never here: what follows from it (Start/).
-// An identity without a log is normal only for a moment of the first start. NEW marks that moment, so that in any
-// other case a missing log counts as lost, whichever other files went with it.
+// DataDirectory+State.swift: classifies a member's files for the decision on how to start.
+// Belongs here: the marker NEW, and the classification. Never here: the decision (Start/).
+// An identity without a log is normal only briefly during the first start, while NEW exists. In any other case a
+// missing log counts as lost, whichever other files are missing too.
 
 package import Storage
 
 extension DataDirectory {
     private var newMark: String { "\(path)/\(Self.newName)" }
 
-    /// Classifies the files; this may repair the log as a start does.
+    /// Classifies the files; like a normal start, this may repair the log.
     package func state() throws(StorageError) -> StoreFinding {
         if try has(supersededPath) { return try wasMigrated() ? .diverged : .superseded }
         let isNew = try has(newMark)
@@ -16,7 +16,7 @@ extension DataDirectory {
             if try wasRemoved() { return .member }
             return try hasSegment() || isNew ? .member : .logMissing
         }
-        // What a removed member left is not needed, and a new one has nothing but what a migration has built so far.
+        // A removed member's files are not needed, and a new member has at most a partly built migration.
         if try wasRemoved() { return .none }
         if !isNew, try hasData() { return .identityMissing }
         if try wasRefused() { return .refused }
@@ -31,7 +31,7 @@ extension DataDirectory {
     /// Whether a migration has begun to build this store.
     package func wasMigrated() throws(StorageError) -> Bool { try has(migrationPath) }
 
-    /// Marks a directory that is about to get an identity.
+    /// Creates the marker NEW; call this before the directory gets an identity.
     package func markNew() throws(StorageError) {
         guard try !has(newMark) else { return }
         try onDisk { () throws(DiskError) in
@@ -40,7 +40,7 @@ extension DataDirectory {
         }
     }
 
-    /// Gives the log of a new member its first segment; from then on a missing log is refused.
+    /// Creates the first log segment of a new member; from then on, a missing log prevents startup.
     package func createLog(segmentBytes: Int = Storage.LogLimits.segmentBytes) throws(StorageError)
     {
         guard try has(newMark) else { return }

@@ -1,5 +1,5 @@
-// DataDirectory.swift: what lies where, and which member owns it.
-// Belongs here: names, the identity file. Never here: the formats of the log and the database (Storage).
+// DataDirectory.swift: the layout of a member's data directory, and which member owns it.
+// Belongs here: file names, the identity file. Never here: the formats of the log and the database (Storage).
 
 internal import Etcd
 package import Storage
@@ -7,12 +7,12 @@ package import Storage
 /// The folder that holds a member's store, locked for this process: DIR is DATA/member/martlet (`DataLayout`).
 ///
 ///     DIR/LOCK       held while a process uses the directory
-///     DIR/identity   member id, cluster id and the members at the start, as text
-///     DIR/db         the database, an SQLite file; db.pages its checksums, db.meta where it stands
-///     DIR/log/       the Raft log, or a file that says where it lies (`LogDirectory`)
-///     DIR/UNFINISHED there while a restore or an import makes the directory: nobody may use it
-///     DIR/NEW        there until the log has its first segment
-///     DIR/REFUSED    there once another member has said that the data is gone: nobody founds a cluster here
+///     DIR/identity   member ID, cluster ID and the initial or seed members, as text
+///     DIR/db         the SQLite database; db.pages has its checksums, db.meta its checkpoint state
+///     DIR/log/       the Raft log, or a file with the log's location (`LogDirectory`)
+///     DIR/UNFINISHED exists while a restore or an import builds the directory, which must not be used yet
+///     DIR/NEW        exists until the log has its first segment
+///     DIR/REFUSED    exists once a peer has reported that this member lost its data; prevents a bootstrap
 package struct DataDirectory {
     package let path: String
     /// The directory that `--data-dir` names.
@@ -21,11 +21,10 @@ package struct DataDirectory {
     package let log: LogDirectory
     private let lock: any DiskLock
 
-    /// Creates the directory if need be and locks it, and the log if that lies elsewhere.
+    /// Creates the directory if needed and locks it, along with the log if that is stored separately.
     ///
-    /// - Parameter logFolder: where a new log is to lie; nil for the directory itself.
-    /// - Throws: `unfinished` if a restore that makes it did not come to its end; `apart` if the log is not there, or
-    ///   another's.
+    /// - Parameter logFolder: the location for a new log; nil to keep it in this directory.
+    /// - Throws: `unfinished` after an incomplete restore; `logDirectoryMismatch` if the log is missing or foreign.
     package init(path given: String, logFolder: String? = nil, disk: any Disk) throws(StorageError)
     {
         let path = Self.trimmed(given)
@@ -44,18 +43,18 @@ package struct DataDirectory {
         } catch {
             throw .disk(error)
         }
-        // Its owner is written down once all else is durable: only the marker was left to be removed.
+        // A restore writes the identity after all else is durable, so with an identity only the marker is left to
+        // remove.
         guard isOwned || !isMarked else { throw .unfinished(directory: path) }
         log = try LogDirectory(of: path, in: logFolder, hasBegun: hasBegun, disk: disk)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(path) }
         if isMarked { try markFinished() }
     }
 
-    /// Takes a directory for a store that is about to be made: one that is not there, empty, or what an
-    /// unfinished attempt left.
+    /// Prepares a directory for building a store; it must be absent, empty, or left over from an unfinished attempt.
     ///
-    /// - Parameter logFolder: where its log is to lie; nil for the directory itself.
-    /// - Throws: `occupied` if it holds anything else; `apart` if there is a log that is not its own.
+    /// - Parameter logFolder: the location for the log; nil to keep it in this directory.
+    /// - Throws: `occupied` if the directory holds anything else; `logDirectoryMismatch` if there is a foreign log.
     package init(unfinished given: String, logFolder: String? = nil, disk: any Disk)
         throws(StorageError)
     {
@@ -77,7 +76,7 @@ package struct DataDirectory {
         try removeStore()
     }
 
-    /// Removes what an attempt to make a store left here, or a store that nobody owns.
+    /// Deletes the identity, database and log of an unfinished or unowned store.
     package func removeStore() throws(StorageError) {
         do throws(DiskError) {
             for name in ["identity", "identity.new", "db", "db.pages", "db.meta"] {
@@ -94,18 +93,18 @@ package struct DataDirectory {
     static let newName = "NEW"
     private static let refusalName = "REFUSED"
     private static let forcedName = "FORCED"
-    /// What every new file system has at its top.
+    /// The directory at the root of a newly created file system.
     package static let lostAndFound = "lost+found"
 
-    /// The file that says so.
+    /// The path of the UNFINISHED marker in a directory.
     package static func marker(_ path: String) -> String { "\(path)/\(markerName)" }
 
-    /// Whether nothing in a directory belongs to anybody.
+    /// Whether a directory holds no data that must be preserved.
     package static func isFree(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
-        // With an owner it is a whole store, perhaps an older one that was put back beside the marker.
+        // With an identity file the store is complete; it may be an older store that was copied in beside the marker.
         guard !names.contains(markerName) else { return !names.contains("identity") }
-        // A server that was refused leaves a lock, an empty log, certificates that it made for itself, and why.
+        // A server whose start was refused leaves a lock, an empty log, self-signed certificates and marker files.
         let harmless = [
             "LOCK", "log", "log.new", "fixtures", newName, refusalName, forcedName, lostAndFound,
         ]
@@ -113,7 +112,7 @@ package struct DataDirectory {
         return try LogDirectory.isEmpty(of: path, disk)
     }
 
-    /// Creates a directory, and those above it that are missing, as etcd does.
+    /// Creates a directory and any missing parents, as etcd does.
     package static func make(_ path: String, _ disk: any Disk) throws(DiskError) {
         let parent = parent(of: path)
         if parent != ".", parent != "/", try !disk.exists(parent) { try make(parent, disk) }
@@ -122,26 +121,26 @@ package struct DataDirectory {
             if ServerBug.parentNotSynced.isPlanted { return }
         #endif
         do throws(DiskError) {
-            // The directory's own name lasts only once its parent does.
+            // The new directory entry is durable only once the parent is synced.
             try disk.syncDirectory(parent)
         } catch {
             switch error {
             case .denied, .readOnly: break
             default: guard error.isUnsupported else { throw error }
             }
-            // The parent is closed to us, or its file system knows no such sync, as that of a container's image. A
-            // directory that was there is none the worse. A new one is synced itself before anything relies on it,
-            // and the journals of ext4, XFS and btrfs take its name along.
+            // The parent is inaccessible, or its file system (such as a container image) cannot sync directories. That
+            // is harmless for an existing directory. A new directory is itself synced before use, and on ext4, XFS and
+            // btrfs the journal then persists its entry too.
         }
     }
 
-    /// A path without slashes at its end, behind which its parent would not be found.
+    /// Removes trailing slashes, which would break `parent(of:)`.
     package static func trimmed(_ path: String) -> String {
         guard let end = path.lastIndex(where: { $0 != "/" }) else { return path }
         return String(path[...end])
     }
 
-    /// The store in it is whole: from now on the directory is its member's.
+    /// Marks the store as complete, so that its member may use the directory.
     package func markFinished() throws(StorageError) {
         do throws(DiskError) {
             try disk.remove(Self.marker(path))
@@ -151,20 +150,18 @@ package struct DataDirectory {
         }
     }
 
-    /// The directory that a name lies in.
     package static func parent(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/") else { return "." }
         return slash == path.startIndex ? "/" : String(path[..<slash])
     }
 
-    /// Where the log's segments are.
     package var logPath: String { log.path }
 
     private static func identity(_ path: String) -> String { "\(path)/identity" }
 
     private var identityPath: String { Self.identity(path) }
 
-    /// Who owns the directory; nil if nobody does yet.
+    /// The identity of the member that owns the directory; nil if it has no owner yet.
     package func identity() throws(StorageError) -> StoredIdentity? {
         let text: String
         do throws(DiskError) {
@@ -180,9 +177,9 @@ package struct DataDirectory {
         return identity
     }
 
-    /// Whether a member's data is in it: pages, or a log that took part in something.
+    /// Whether the directory has a nonempty database, or a log with entries or a term.
     ///
-    /// A founder that was refused leaves files without any.
+    /// An initial member whose bootstrap was refused leaves files that contain no data.
     package func hasData() throws(StorageError) -> Bool {
         do throws(DiskError) {
             let database = "\(path)/db"
@@ -197,7 +194,7 @@ package struct DataDirectory {
         return log.lastIndex > 0 || log.hardState.term > 0
     }
 
-    /// Makes the directory nobody's again: its member has not begun anything.
+    /// Durably removes the identity file, so that the directory has no owner.
     package func removeIdentity() throws(StorageError) {
         do throws(DiskError) {
             try disk.remove(identityPath)
@@ -207,13 +204,13 @@ package struct DataDirectory {
         }
     }
 
-    /// What another member said that refused this one as a founder; there until the directory is a member's again.
+    /// The marker that records why a peer refused this member's bootstrap; removed when a new identity is set.
     package var refusalPath: String { "\(path)/\(Self.refusalName)" }
 
-    /// Says that `--force-new-cluster` was carried out, and given at each start since.
+    /// The marker that records that `--force-new-cluster` was applied, and has been set at every start since.
     package var forcedMark: String { "\(path)/\(Self.forcedName)" }
 
-    /// Whether an earlier start ended by such a refusal.
+    /// Whether a peer refused this member's bootstrap at an earlier start.
     package func wasRefused() throws(StorageError) -> Bool {
         do throws(DiskError) {
             return try disk.exists(refusalPath)
@@ -222,9 +219,9 @@ package struct DataDirectory {
         }
     }
 
-    /// Writes a refusal down, and makes the directory nobody's again; both are durable when it returns.
+    /// Durably records a refused bootstrap and removes the identity.
     ///
-    /// - Parameter reason: for people who find the file; that it is there is all that counts.
+    /// - Parameter reason: an explanation for operators; the code checks only that the file exists.
     package func removeIdentity(because reason: String) throws(StorageError) {
         let text = """
             \(reason).
@@ -238,7 +235,7 @@ package struct DataDirectory {
             let file = try disk.open(refusalPath, create: true)
             try file.write(Array(text.utf8), at: 0)
             try file.sync()
-            // Before the identity goes: with neither of them the next start could found.
+            // Sync before removing the identity: with neither file, the next start could bootstrap a cluster.
             try disk.syncDirectory(path)
         } catch {
             throw .disk(error)
@@ -246,11 +243,11 @@ package struct DataDirectory {
         try removeIdentity()
     }
 
-    /// Makes the directory this member's; durable when it returns.
+    /// Durably assigns the directory to a member.
     package func setIdentity(_ identity: StoredIdentity) throws(StorageError) {
         do throws(DiskError) {
             try disk.replace(identityPath, with: identity.text)
-            // A crash may bring it back; beside the identity of one that joined it means nothing.
+            // Not synced: if a crash restores the marker, it is ignored beside the identity of a member that joined.
             try disk.remove(refusalPath)
         } catch {
             throw .disk(error)

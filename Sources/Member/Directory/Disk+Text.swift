@@ -4,7 +4,7 @@
 package import Storage
 
 extension Disk {
-    /// The text of a file, as far as `bytesMax` goes.
+    /// Reads up to `bytesMax` bytes of a file as text.
     package func text(of path: String, bytesMax: UInt64) throws(DiskError) -> String {
         let file = try open(path, create: false)
         var bytes = [UInt8](repeating: 0, count: Int(min(try file.size(), bytesMax)))
@@ -12,9 +12,7 @@ extension Disk {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Puts a text in the place of a file, or of none: after a crash there is the one or the other.
-    ///
-    /// It is durable when this returns.
+    /// Atomically and durably creates or replaces a text file.
     package func replace(_ path: String, with text: String) throws(DiskError) {
         let scratch = "\(path).new"
         try remove(scratch)

@@ -1,43 +1,42 @@
-// LogDirectory.swift: where the log of a data directory lies, and whether what lies there is its own.
-// Belongs here: the file DIR/log, the mark beside a log elsewhere. Never here: the log (Storage), the rest of the
-// data directory (DataDirectory.swift).
+// LogDirectory.swift: locates a data directory's log, and verifies that the two belong together.
+// Belongs here: the file DIR/log, and the owner file of a separate log. Never here: the log itself (Storage), the rest
+// of the data directory (DataDirectory.swift).
 //
-// DIR/log is the directory of the log, or a file that names it (`LogMark`). Then the log has such a file too, `owner`,
-// with the same number. Each start renews the number: what was copied before no longer fits.
+// DIR/log is either the log directory or a file that points to it (`LogMark`). A separate log has a file `owner` with
+// the same random number, the mark. Each start renews the mark, so that an older copy of either side no longer matches.
 
 package import Storage
 
 /// The directory of a member's log, locked if it is not in the data directory.
 package struct LogDirectory {
     let path: String
-    /// What to know for whoever asked for another place; nil if nobody did.
+    /// A message for the operator if `--wal-dir` differs from the log's actual location; otherwise nil.
     package let advice: String?
     private let directory: String
     private let disk: any Disk
-    /// On the log itself: a copy of the data directory has a lock of its own.
+    /// The lock on a separate log, needed because a copy of the data directory would have its own LOCK file.
     private let lock: (any DiskLock)?
 
-    /// The folder that is made in that of `--wal-dir`: etcd's files lie right in it.
+    /// The subdirectory that is created in `--wal-dir`, because etcd's files are directly in that directory.
     static let folderName = "martlet-log"
     private static let ownerName = "owner"
-    /// What may lie beside the log.
+    /// The files in a log directory that are not part of the log.
     private static let ownNames = ["LOCK", ownerName, "\(ownerName).new"]
 
     private enum Finding {
-        /// The log is in the data directory.
         case inDataDirectory
-        /// The log is where this says.
+        /// The log is in a separate directory, at the mark's location.
         case separate(LogMark)
-        /// A log is to begin here, or was moved here out of the data directory.
+        /// A separate directory without a mark yet: the log is new, or was moved there from the data directory.
         case unmarked(String)
     }
 
-    /// Finds the log of a data directory that the caller has locked, or decides where it begins.
+    /// Finds the log of a data directory that the caller has locked, or chooses the location for a new log.
     ///
     /// - Parameters:
-    ///   - folder: where `--wal-dir` wants it; nil for wherever it is.
-    ///   - hasBegun: whether the directory has anything of a member.
-    /// - Throws: `apart` if one of the two is not there, or they are not of one member; nothing is made then.
+    ///   - folder: the value of `--wal-dir`; nil to use the log's current location.
+    ///   - hasBegun: whether the data directory has an identity or a database.
+    /// - Throws: `logDirectoryMismatch`, without creating anything, if log or data is missing or they do not match.
     init(
         of directory: String, in folder: String?, hasBegun: Bool, disk: any Disk
     ) throws(StorageError) {
@@ -77,7 +76,7 @@ package struct LogDirectory {
             return known.map { .separate($0) } ?? .inDataDirectory
         }
         let owner = try LogMark.read("\(target)/\(ownerName)", disk)
-        // People move logs: with their mark, or out of the data directory, where they have none.
+        // Operators may move a separate log with its mark, or move an unmarked log out of the data directory.
         if let known, let owner, owner.matches(with: known) {
             return .separate(LogMark(marks: known.marks, location: target))
         }
@@ -89,7 +88,7 @@ package struct LogDirectory {
         return .unmarked(target)
     }
 
-    /// Whether anything but marks lies in a directory.
+    /// Whether a directory contains anything besides the lock and owner files.
     private static func holdsLog(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
         try onDisk { () throws(DiskError) in
             guard try disk.exists(path) else { return false }
@@ -97,17 +96,17 @@ package struct LogDirectory {
         }
     }
 
-    /// Locks a log that has its mark, and compares that.
+    /// Locks a separate log and verifies that its mark matches the data directory's.
     private static func lockAndVerify(
         _ mark: LogMark, _ directory: String, _ disk: any Disk
     ) throws(StorageError) -> any DiskLock {
         let ownerPath = "\(mark.location)/\(ownerName)"
-        // Looked for first: nothing is made where the disk is not mounted.
+        // Check before locking, so that no lock file is created if the disk is not mounted.
         guard try LogMark.read(ownerPath, disk) != nil else {
             throw LogMismatch.noLog(mark.location, directory).error
         }
         let lock = try lock(mark.location, disk)
-        // Whoever had the lock until now may have renewed it.
+        // Read again: the previous lock holder may have renewed the mark.
         guard let owner = try LogMark.read(ownerPath, disk), owner.matches(with: mark) else {
             let used = try LogMark.read(ownerPath, disk)?.location ?? ""
             throw LogMismatch.wrongPair(mark.location, directory, used: used).error
@@ -120,7 +119,7 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in try disk.lock("\(path)/LOCK") }
     }
 
-    /// Marks both sides; the data directory is the last to know, so that it never names a log without a mark.
+    /// Marks the log and then the data directory, so that the data directory never points to an unmarked log.
     private static func begin(
         _ path: String, _ directory: String, _ disk: any Disk
     ) throws(StorageError) -> any DiskLock {
@@ -132,7 +131,7 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in
             let owner = LogMark(marks: marks, location: directory)
             try disk.replace("\(path)/\(ownerName)", with: owner.text)
-            // An empty directory; no file can take its place.
+            // Remove the empty log directory, which a file cannot be renamed over.
             if !isMarked { try disk.remove(defaultPath) }
             try disk.replace(defaultPath, with: LogMark(marks: marks, location: path).text)
         }
@@ -144,9 +143,9 @@ package struct LogDirectory {
         return generator.next()
     }
 
-    /// Gives both sides a new mark, if the log lies apart: a copy of one of them is no longer taken for it.
+    /// Gives a separate log and its data directory a new mark, so that older copies of either no longer match.
     ///
-    /// For whoever goes on to write. A crash at any moment leaves two that fit.
+    /// Call this before writing to the store. A crash at any point leaves matching marks.
     package func renew() throws(StorageError) {
         guard lock != nil else { return }
         let ownerPath = "\(path)/\(Self.ownerName)"
@@ -158,13 +157,13 @@ package struct LogDirectory {
             try disk.replace(ownerPath, with: LogMark(marks: [new], location: directory).text)
             try disk.replace(defaultPath, with: LogMark(marks: [new], location: path).text)
         } catch .full {
-            // A member on a full disk has to start, to give space back; the marks fit as they are.
+            // A member must be able to start on a full disk to reclaim space; the marks still match.
         } catch {
             throw .disk(error)
         }
     }
 
-    /// The other store folder that last used this log and still names it; nil if there is none.
+    /// Another data directory that last used this log and still points to it; nil if there is none.
     package func otherUser() throws(StorageError) -> String? {
         guard lock != nil, let owner = try LogMark.read("\(path)/\(Self.ownerName)", disk),
             try LogMark.read(Self.defaultPath(owner.location), disk)?.location == path
@@ -186,7 +185,7 @@ package struct LogDirectory {
         if let mark = try LogMark.read(defaultPath, disk) { return try !holdsLog(mark.location, disk) }
         return try onDisk { () throws(DiskError) in
             guard try disk.exists(defaultPath) else { return true }
-            // It may have a disk of its own.
+            // The log directory may be a mount point.
             return try disk.list(defaultPath).allSatisfy { $0 == DataDirectory.lostAndFound }
         }
     }
@@ -198,15 +197,15 @@ package struct LogDirectory {
     }
 }
 
-/// Why a data directory and a log are not taken for one member's.
+/// The ways in which a data directory and a log can fail to match.
 private enum LogMismatch {
-    /// There is no log where that of the directory should be.
+    /// The log is missing from its expected location (log path, data directory).
     case noLog(String, String)
-    /// There is a log, and a directory without anything.
+    /// The log exists, but the data directory is empty (log path, data directory).
     case noData(String, String)
-    /// Two logs, and the directory has the first.
+    /// There are two logs (the data directory's own log, the other log, data directory).
     case twoLogs(String, String, String)
-    /// The log was used with another directory since, or with another state of this one.
+    /// The log was last used with another data directory, or with another state of this one.
     case wrongPair(String, String, used: String)
 
     var error: StorageError { .logDirectoryMismatch(reason: text) }

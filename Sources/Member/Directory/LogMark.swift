@@ -1,20 +1,20 @@
-// LogMark.swift: what a data directory and a log that does not lie in it say of each other.
-// Belongs here: the text of the two files. Never here: what follows from it (LogDirectory.swift).
+// LogMark.swift: the files with which a data directory and a separate log directory refer to each other.
+// Belongs here: their text format. Never here: acting on them (LogDirectory.swift).
 //
 //   martlet log 1
-//   mark 8e9e05c52164694d          a number that both have; two while it is renewed
-//   with /wal/martlet-log          where the other one lies
+//   mark 8e9e05c52164694d          a random number that both files share; two during renewal
+//   with /wal/martlet-log          the path of the other directory
 
 internal import Etcd
 internal import Storage
 
-/// One side's word for the other.
+/// The contents of the data directory's `log` file or of the log's `owner` file.
 struct LogMark: Equatable {
     let marks: [UInt64]
     /// The log's directory, or the data directory that the log was last used with.
     let location: String
 
-    /// The longest path of a system, and what is before it.
+    /// Enough for the longest possible path and the lines before it.
     private static let bytesMax: UInt64 = 8192
 
     init(marks: [UInt64], location: String) {
@@ -22,9 +22,9 @@ struct LogMark: Equatable {
         self.location = location
     }
 
-    /// Reads the file's text; nil if it is not of this form.
+    /// Parses the file's text; nil if it is malformed.
     init?(text: String) {
-        // The path comes last: it may have anything in it.
+        // The path comes last because it may contain any character.
         let lines = text.split(separator: "\n", maxSplits: 2, omittingEmptySubsequences: false)
         guard lines.count == 3, lines[0] == "martlet log 1", lines[1].hasPrefix("mark "),
             lines[2].hasPrefix("with "), lines[2].hasSuffix("\n")
@@ -35,7 +35,7 @@ struct LogMark: Equatable {
         guard marks.count == numbers.count, !marks.isEmpty, !location.isEmpty else { return nil }
     }
 
-    /// Reads a file; nil if there is none, or a directory in its place.
+    /// Reads a mark file; nil if the path does not exist or is a directory.
     static func read(_ path: String, _ disk: any Disk) throws(StorageError) -> LogMark? {
         let text: String
         do throws(DiskError) {
@@ -51,7 +51,6 @@ struct LogMark: Equatable {
         return mark
     }
 
-    /// The file's text.
     var text: String {
         """
         martlet log 1
@@ -61,7 +60,6 @@ struct LogMark: Equatable {
         """
     }
 
-    /// Whether the other side may be the one that is meant here.
     func matches(with other: LogMark) -> Bool {
         marks.contains { other.marks.contains($0) }
     }

@@ -1,10 +1,10 @@
 // StorageError+Advice.swift: what an operator can do about a store that failed.
-// Belongs here: the advice. Never here: what is wrong (Storage says that).
+// Belongs here: the advice. Never here: describing the error (Storage).
 
 internal import Storage
 
 extension StorageError {
-    /// What is wrong with the store in a directory, and what to do.
+    /// Describes the error and its remedy for the operator.
     package func advice(on directory: String) -> String {
         switch self {
         case .disk(.locked(let path)):

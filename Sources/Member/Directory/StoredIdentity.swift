@@ -1,24 +1,24 @@
-// StoredIdentity.swift: what a data directory says of its member before there is a database.
-// Belongs here: the text of the file `identity`. Never here: the file (DataDirectory.swift).
+// StoredIdentity.swift: the identity of a data directory's member, available before there is a database.
+// Belongs here: the text format of the file `identity`. Never here: reading and writing the file (DataDirectory.swift).
 //
 //   martlet 1
 //   member 8e9e05c52164694d
 //   cluster cdf818194e3a8c32
-//   founder 8e9e05c52164694d http://10.0.0.1:2380 m1      one line each: the members of a new cluster,
-//   peer 91bc3c398fb3c146 http://10.0.0.2:2380 m2         or those that a joining member was told of
+//   founder 8e9e05c52164694d http://10.0.0.1:2380 m1      one line per initial member of a new cluster,
+//   peer 91bc3c398fb3c146 http://10.0.0.2:2380 m2         or per member in the list received when joining
 
 internal import Etcd
 package import Storage
 
-/// A member's ids, and the members it knew when it began.
+/// A member's IDs, and the members that it knew at its first start.
 package struct StoredIdentity: Equatable, Sendable {
     package let identity: Identity
-    /// Who founded the cluster with it; empty on a member that joined one.
+    /// The members that bootstrapped the cluster; empty on a member that joined later.
     package var initialMembers: [MemberRow] = []
-    /// Whom a joining member was told of: it listens to them until the database names the members.
+    /// The member list received when joining; these peers are admitted until the database lists the members.
     package var peers: [MemberRow] = []
 
-    /// More than the most members with the most and longest URLs take, 265 KiB (`ClusterLimits`).
+    /// The file size limit; the largest member list that `ClusterLimits` allows takes 265 KiB.
     static let bytesMax: UInt64 = 1 << 20
 
     package init(_ identity: Identity, initialMembers: [MemberRow] = [], peers: [MemberRow] = []) {
@@ -27,7 +27,7 @@ package struct StoredIdentity: Equatable, Sendable {
         self.peers = peers
     }
 
-    /// Reads the file's text; nil if it is not of this form.
+    /// Parses the file's text; nil if it is malformed.
     init?(text: String) {
         let lines = text.split(separator: "\n")
         guard lines.count >= 3, lines[0] == "martlet 1", lines[1].hasPrefix("member "),
@@ -58,7 +58,6 @@ package struct StoredIdentity: Equatable, Sendable {
         )
     }
 
-    /// The file's text.
     var text: String {
         let lines =
             [

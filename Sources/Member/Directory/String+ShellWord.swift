@@ -1,8 +1,8 @@
-// String+ShellWord.swift: a path in a command that a message offers for pasting.
+// String+ShellWord.swift: quotes paths in the shell commands that error messages suggest.
 // Belongs here: quoting. Never here: the commands.
 
 extension String {
-    /// The text as one word of a shell's command.
+    /// The string as a single shell word, quoted if necessary.
     package var shellWord: String {
         let isPlain = utf8.allSatisfy {
             $0 > 0x7f || UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0

@@ -11,7 +11,7 @@ internal import Raft
 
 /// States that an entry holds the changes of a forwarded request.
 struct Receipt: WireMessage, Hashable {
-    /// The member that forwarded the request, and the number that it gave it.
+    /// The member that forwarded the request; `sequence` is that member's number for the request.
     var member: UInt64 = 0
     var sequence: UInt64 = 0
     var response = Bytes()

@@ -1,20 +1,20 @@
 // ReceiptTable.swift: the receipts of recent log entries, in memory.
-// Belongs here: keeping them within bounds, and finding those of a message. Never here: their content (Receipt.swift).
+// Belongs here: bounded storage and lookup of receipts. Never here: their content (Receipt.swift).
 // Source: Replication.md, "Exactly-once forwarding". Losing receipts is safe: it makes an outcome unknown, never wrong.
 
 internal import DequeModule
 internal import Raft
 
-/// Receipts by entry; an entry's ID determines them, whoever sent them and whether or not the entry is ever committed.
+/// Receipts keyed by entry ID, which determines them regardless of the sender and of whether the entry commits.
 struct ReceiptTable {
     private var lists: [EntryID: [UInt8]] = [:]
     private var oldestFirst = Deque<(entry: EntryID, expires: Tick)>()
     private(set) var byteCount = 0
 
-    /// What an entry takes in the table besides its list.
+    /// The table's memory overhead per entry.
     private static let overheadBytes = 128
 
-    /// Keeps receipts until a moment, unless newer ones need their space.
+    /// Stores receipts until `expires`, evicting the oldest when the table exceeds `bytesMax`.
     mutating func add(_ receipts: EntryReceipts, until expires: Tick, bytesMax: Int) {
         guard lists.updateValue(receipts.list, forKey: receipts.entry) == nil else { return }
         oldestFirst.append((receipts.entry, expires))

@@ -1,17 +1,17 @@
-// Replica+Fence.swift: decides the requests that were lost on a connection to a leader that lives on.
+// Replica+Fence.swift: resolves forwarded requests whose connection broke while the leader stayed the same.
 // Belongs here: both sides of a fence. Never here: leader changes (Replica+Receipts.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// No later term will decide such requests, so the follower forwards a fence. Once the leader has executed it, it
-// refuses all that this follower sent before. The log up to the fence's response then has every entry that can hold
-// one of them.
+// No later term will resolve such requests, so the follower forwards a fence, a barrier request. After executing it,
+// the leader refuses everything that this follower sent earlier. The log up to the index in the fence's response then
+// contains every entry that can hold one of the lost requests.
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Queues a fence if a heartbeat shows that the term of lost requests goes on.
+    /// Queues a fence if a heartbeat shows that the term in which requests were lost is still current.
     func fenceIfNeeded(in term: Term) {
         let end = now.advanced(milliseconds: formerLeaderMilliseconds)
         guard term == node.term, forwards.beginFence(in: term.rawValue, now: now, until: end) else {
@@ -22,14 +22,14 @@ extension Replica {
         backlog.append(fence)
     }
 
-    /// Sends again what a fence has shown to have had no effect.
+    /// Resends the requests that a fence has proved to have had no effect.
     func resendFenced() {
         // A stalled member may have published entries without reading their receipts.
         guard !repair.isStalled else { return }
         forwards.takeFenced(applied: status.applied).forEach(requeue)
     }
 
-    /// Executes a fence as the leader; its response leaves when all entries so far are committed.
+    /// Executes a fence on the leader; the response is sent once all earlier entries are committed.
     func run(fence: ReplicaRequest) -> ProposedBatch.Response {
         if case .member(let member, let sequence) = fence.origin {
             role.leadership?.fences.add(sequence, of: member)
@@ -38,7 +38,7 @@ extension Replica {
     }
 }
 
-/// The newest fence of each follower's process, in one term.
+/// The newest fence from each follower process in the current term.
 struct Fences {
     private var newest: [(member: UInt64, sequence: UInt64)] = []
 

@@ -1,22 +1,22 @@
-// Replica+Orphans.swift: the requests that a leader had begun when it was deposed.
-// Belongs here: answering or retrying them. Never here: which batches are decided (BatchesInFlight.swift).
+// Replica+Orphans.swift: the uncommitted batches ("orphans") of a leader that was deposed.
+// Belongs here: responding to or retrying their requests. Never here: tracking the batches (BatchesInFlight.swift).
 // Source: Replication.md, "Leader changes".
 //
-// An entry that is cut off this member's log may still be committed from another member's (Raft paper, figure 8), so
-// only committed entries decide.
+// An entry that is truncated from this member's log may still be committed from another member's (Raft paper, figure
+// 8), so only committed entries determine an orphan's outcome.
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Keeps a request of this member's own client until it is answered, in case this leader is deposed first.
+    /// Keeps a local client's request until its response is sent, for a retry if this leader is deposed first.
     func keepForRetry(_ request: ReplicaRequest) {
         guard !status.readsLocally, case .call(let ticket) = request.origin else { return }
         begunCalls[ticket] = request
     }
 
-    /// Answers the orphaned batches that newly published entries hold, and retries those that can no longer commit.
+    /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.
     func settleOrphans(by published: Range<LogIndex>) {
         guard inFlight.hasOrphans else { return }
         let last = node.entry(at: published.upperBound.previous).id
@@ -38,7 +38,7 @@ extension Replica {
         }
     }
 
-    /// Hands a request that had no effect to whoever leads now.
+    /// Requeues a request that had no effect for the current leader; rejects it if it was not kept for a retry.
     func retry(_ origin: RequestOrigin) {
         guard case .call(let ticket) = origin, let request = begunCalls.removeValue(forKey: ticket)
         else { return reject(origin, .leaderChanged) }

@@ -1,4 +1,4 @@
-// Replica+Receipts.swift: the committed log decides what became of the requests that this member forwarded.
+// Replica+Receipts.swift: determines the outcome of this member's forwarded requests from the committed log.
 // Belongs here: making and keeping receipts, and the conclusions from them. Never here: forwarding
 // (Replica+Forward.swift), a deposed leader's own requests (Replica+Orphans.swift).
 // Source: Replication.md, "Exactly-once forwarding".
@@ -13,7 +13,7 @@ internal import Storage
 internal import Synchronization
 
 extension Replica {
-    /// Whether this leader may execute a request; not if its sender may have given up on this attempt.
+    /// Whether this leader may execute a request; false if it is from another term or fenced, as it may be resent.
     func mayExecute(_ request: ReplicaRequest) -> Bool {
         #if SIMULATION
             if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
@@ -25,7 +25,7 @@ extension Replica {
             && role.leadership?.fences.isFenced(sequence, of: member) == false
     }
 
-    /// Makes the receipts that are replicated with an entry of this leader.
+    /// Creates the receipts that are replicated with an entry of this leader.
     func issueReceipts(of entry: EntryID, responses: [ProposedBatch.Response]) {
         if !isSingleNode { keep([EntryReceipts(of: entry, responses: responses)]) }
     }
@@ -45,7 +45,7 @@ extension Replica {
         }
     }
 
-    /// Answers the forwarded requests that newly published entries hold, and resends those that no entry can hold.
+    /// Responds to the forwarded requests in newly published entries, and resends those that can no longer be in any.
     func settleForwarded(by published: Range<LogIndex>) {
         guard forwards.count > 0 else { return }
         let entries = node.entries(in: published)

@@ -1,7 +1,7 @@
-// Entry+Format.swift: log entries on disk and on the wire, as far as their format decides who may read them.
+// Entry+Format.swift: the store format of log entries, which determines the releases that may read them.
 // Belongs here: marking and checking entries. Never here: saving and sending them (Replica+Effects.swift, Server).
-// Why: 0.6.0 and earlier would apply any pages and serve encoded values as they are. They refuse a log with an unknown
-// kind of entry, so the kind marks the entries that they must not replay.
+// Why: 0.6.0 and earlier would apply any pages and serve encoded values without decoding them. They refuse a log with
+// an unknown kind of entry, so the kind marks the entries that they must not replay.
 
 package import Raft
 package import Storage
@@ -10,9 +10,9 @@ extension Entry {
     /// Added to the stored kind of an entry that leads to a state in format 2 or later.
     fileprivate static let formatMark: UInt8 = 0x80
 
-    /// An entry as the log on disk has it.
+    /// Converts an entry that was read from the log on disk.
     ///
-    /// - Throws: `incompatible` if it is of a kind or a format that only a newer version knows.
+    /// - Throws: `incompatible` if only a newer release knows its kind or format.
     package init(_ stored: LogEntry) throws(StorageError) {
         guard let kind = Kind(rawValue: stored.kind & ~Self.formatMark) else {
             throw .incompatible(
@@ -24,7 +24,7 @@ extension Entry {
         if stored.kind & Self.formatMark != 0 { try format.checkSupported(in: "log") }
     }
 
-    /// The format of the state that it leads to; the lowest if it changes no pages.
+    /// The format of the state that applying the entry produces; `.plain` if the entry changes no pages.
     package var format: StoreFormat {
         let changes: [UInt8]? =
             switch kind {
@@ -37,7 +37,6 @@ extension Entry {
 }
 
 extension LogEntry {
-    /// An entry as it is stored.
     init(_ entry: Entry) {
         self.init(
             index: entry.id.index.rawValue, term: entry.id.term.rawValue,
@@ -47,7 +46,7 @@ extension LogEntry {
 }
 
 extension Message {
-    /// The newest format among the entries that it carries.
+    /// The newest format among the message's entries.
     package var format: StoreFormat {
         guard case .append(_, let entries, _) = body else { return .plain }
         return entries.lazy.map(\.format).max() ?? .plain

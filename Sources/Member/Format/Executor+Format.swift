@@ -6,12 +6,12 @@ internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Changes the format if that is allowed, and reports it either way.
+    /// Changes the format if allowed, and responds with the format status in either case.
     func format(_ request: FormatRequest) throws(RequestFailure) -> [UInt8] {
         let requested =
             request.version == 0 ? .newest : StoreFormat(version: UInt8(clamping: request.version))
         let support = support(for: requested)
-        // Every member can read the present format already, also while it is being lowered.
+        // Every member can already read the current format, even during a downgrade.
         if request.version > 0, requested <= converter.state.current || support.isUnanimous {
             try refuseIfCorrupt()
             try storing { () throws(StorageError) in try converter.change(to: requested) }
@@ -32,7 +32,7 @@ extension Executor {
         }.encoded()
     }
 
-    /// The format that a new cluster takes; nil if it has one, or if a member has yet to be heard.
+    /// The format for a new cluster; nil if it is already chosen, or a member has yet to report what it accepts.
     var initialFormat: StoreFormat? {
         guard converter.state.isUndecided else { return nil }
         let support = support(for: .newest)

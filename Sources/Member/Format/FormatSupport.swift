@@ -5,11 +5,11 @@
 internal import Etcd
 internal import Storage
 
-/// The members that stand in the way of a format.
+/// The members that prevent the cluster from using a format.
 struct FormatSupport: Equatable {
-    /// Those that run an older release, or were told to keep plain values.
+    /// Members that run an older release, or are configured to keep plain values.
     private(set) var refusing: [MemberRow] = []
-    /// Those that have sent nothing on their present connections.
+    /// Members that have not yet reported a format on their current connections.
     private(set) var unreachable: [MemberRow] = []
 
     /// - Parameters:

@@ -6,11 +6,11 @@ internal import Storage
 
 /// Part of `BackgroundWork`; it outlives a leadership, so that frequent elections do not postpone the hourly pass.
 struct ValueRewriting {
-    /// No step begins before this.
+    /// The earliest time for the next step.
     private var nextStep = Tick(milliseconds: 0)
-    /// From then on, stale bases are replaced until none is left.
+    /// When the next pass starts; a pass replaces stale bases until none is left.
     private var nextPass = Tick(milliseconds: 0)
-    /// Halved after a step that failed, until the work is done.
+    /// The step size; halved after a failed step, and reset when the work is done.
     private var limit: Int
     private let limitMax: Int
 
@@ -19,17 +19,17 @@ struct ValueRewriting {
     /// The pause after a step of a single value has failed.
     private static let retryMilliseconds: UInt64 = 60_000
 
-    /// - Parameter limit: changes of keys that take as long as a step.
+    /// - Parameter limit: the size of a step, measured in key changes of equal cost.
     init(limit: Int) {
         (self.limit, limitMax) = (limit, limit)
     }
 
-    /// The process begins.
+    /// Schedules the next pass one interval from now.
     mutating func start(now: Tick) {
         nextPass = now.advanced(milliseconds: Self.passMilliseconds)
     }
 
-    /// An operator wants the overwritten values removed now.
+    /// Starts a pass now, because an operator asked to remove overwritten values.
     mutating func requestPass(now: Tick) { nextPass = min(nextPass, now) }
 
     mutating func hold(until end: Tick) { nextStep = max(nextStep, end) }
@@ -47,7 +47,7 @@ struct ValueRewriting {
         return format.current > .plain && !isCompacting ? max(nextStep, nextPass) : nil
     }
 
-    /// Takes a step; returns whether it was the last.
+    /// Runs one step; returns whether it was the last.
     mutating func step(
         on converter: FormatConverter, now: Tick, pageLoadsMax: Int
     ) throws(StorageError) -> Bool {
@@ -63,7 +63,7 @@ struct ValueRewriting {
         return true
     }
 
-    /// A batch with a step was void: it may have been too large for the log, or have met a page that cannot be read.
+    /// Backs off after a batch with a step was discarded, perhaps for its size or because of an unreadable page.
     mutating func failed(now: Tick) {
         if limit == 1 { hold(until: now.advanced(milliseconds: Self.retryMilliseconds)) }
         limit = max(1, limit / 2)

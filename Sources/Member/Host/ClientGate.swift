@@ -1,50 +1,47 @@
-// ClientGate.swift: when a member that has begun lets clients in.
+// ClientGate.swift: decides when a starting member begins to serve clients.
 // Belongs here: the rule. Never here: ports (Server/Loops/ClientPorts.swift), what is served (Services/API).
 // Source: etcd serves once its member is ready, or after `--experimental-wait-cluster-ready-timeout`.
 
 package import Storage
 
-/// What a member has to have before clients may come; its owner guards it.
+/// Tracks the conditions for serving clients; the owner must synchronize access.
 package struct ClientGate {
-    /// What the replica has.
+    /// A condition that the replica reports.
     package enum Reason: Sendable {
-        /// The tables exist here, and this member in them: reads of the local state can be answered.
+        /// The tables exist locally and list this member, so reads of the local state can be served.
         case known
         /// A quorum has confirmed that the local state is up to date.
         case readable
-        /// The table of members has this one's name and client URLs (K9): from then on a change of members counts it as
-        /// started, so a script that waits for this member may go on with the next.
+        /// The member table has this member's name and client URLs (K9), so membership changes count it as started and
+        /// a script that waits for this member can proceed to the next.
         case published
-        /// A peer has data that this member's may be older than: it is served only once a quorum confirms it.
+        /// A peer may have newer data, so the local state is served only after a quorum confirms it.
         case contested
     }
 
-    /// What to do at a moment.
+    /// The result of `check(now:)`.
     package enum Step {
-        /// Let clients in.
+        /// Start serving clients.
         case open
-        /// Let them in though no quorum was heard: what needs none can be served.
+        /// Start serving clients without a quorum; only requests that need none will succeed.
         case openWithoutQuorum
-        /// Look again then, or when there is a reason.
-        ///
-        /// `isOverdue` where so much time has passed in vain that operators should hear of it.
+        /// Check again at `until` or on a new condition; `isOverdue` means that operators should be warned.
         case wait(until: Tick, isOverdue: Bool)
     }
 
     private var reasons: [Reason] = []
     private var waitEnd: Tick?
 
-    /// Without a quorum the local state is served after this, in milliseconds; etcd waits as long.
+    /// How long to wait for a quorum before serving the local state; the same as in etcd.
     private static let waitMilliseconds: UInt64 = 5_000
 
     package init() {}
 
-    /// The replica has something.
     package mutating func allow(_ reason: Reason) {
         if !reasons.contains(reason) { reasons.append(reason) }
     }
 
-    /// Looks whether clients may come; the wait begins with the first look.
+    /// Decides whether to serve clients; the first call starts the timeout.
     package mutating func check(now: Tick) -> Step {
         if [.known, .readable, .published].allSatisfy(reasons.contains) { return .open }
         let end = waitEnd ?? now.advanced(milliseconds: Self.waitMilliseconds)
@@ -56,15 +53,15 @@ package struct ClientGate {
         return .wait(until: next, isOverdue: true)
     }
 
-    /// What this member's row in the table allows.
+    /// The conditions that this member's row in the member table satisfies.
     ///
-    /// Nothing while it is to vote and does not yet (K4): it would refuse nearly everything, for as long as it needs to
-    /// catch up. After a crash the table may be older than its promotion, which the log has: then it may not have to
-    /// wait for the others, who could be gone.
+    /// A joining member that is not yet a voter satisfies none (K4), because it would refuse nearly all requests until
+    /// it catches up. After a crash, the promotion may be in the log but not yet in the table; the member then need not
+    /// wait for its peers, which may be down.
     ///
     /// - Parameters:
-    ///   - member: what it has there once it has published itself.
-    ///   - isLearner: whether it has no vote by its log.
+    ///   - member: the row that this member publishes for itself.
+    ///   - isLearner: whether this member is a learner according to its log.
     package static func reasons(
         in row: MemberRow, of member: MemberRow, isLearner: Bool
     ) -> [Reason] {

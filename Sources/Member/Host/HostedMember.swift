@@ -1,5 +1,5 @@
-// HostedMember.swift: one member, put together: store, replica and checkpoints, and what a turn consists of.
-// Belongs here: what comes after what. Never here: threads, clocks and sockets (MemberHost.swift), decisions (Replica,
+// HostedMember.swift: assembles a member from its store, replica and checkpoints, and runs its turns.
+// Belongs here: the order of calls. Never here: threads, clocks and sockets (MemberHost.swift), decisions (Replica,
 // CheckpointWork).
 // Source: Architecture.md, "Threads".
 
@@ -9,24 +9,21 @@ package import Storage
     internal import Etcd
 #endif
 
-/// One member on whatever hosts it: threads and sockets, the simulator, or a test.
+/// A member that is independent of its host, which may be the real server, the simulator or a test.
 package final class HostedMember: @unchecked Sendable {
-    // @unchecked Sendable: inbox and checkpoints guard themselves; all else belongs to the replica's thread.
+    // @unchecked Sendable: inbox and checkpoints are thread-safe; all else is confined to the replica's thread.
     package let settings: ReplicaSettings
     package let replica: Replica
     package let checkpoints: CheckpointWork
     private let inbox: ReplicaInbox
-    /// What a turn took; two buffers take turns with the inbox'.
+    /// The current turn's input; both buffers are swapped with those of the inbox.
     private var requests: [ReplicaRequest] = []
     private var notifications: [ReplicaNotification] = []
     private var isStopped = false
 
-    /// Puts a member together on a store that was opened; nothing runs yet.
+    /// Assembles a member on an opened store without starting it.
     ///
-    /// - Parameters:
-    ///   - directory: the store's.
-    ///   - preVote: `--pre-vote`.
-    /// - Throws: if the store is another cluster's, or can't be written to.
+    /// - Throws: if the store belongs to another cluster or is not writable.
     package init(
         _ settings: ReplicaSettings, on store: OpenedStore, in directory: DataDirectory,
         preVote: Bool = true, inbox: ReplicaInbox, checkpoints: CheckpointWork,
@@ -40,7 +37,7 @@ package final class HostedMember: @unchecked Sendable {
         self.settings = settings
         self.inbox = inbox
         self.checkpoints = checkpoints
-        // Members tell by it whose messages they may take.
+        // Peers compare incarnations to decide whose messages to accept.
         inbox.status.incarnation = store.incarnation
         replica = Replica(
             settings: settings, node: try store.restore(settings, preVote: preVote),
@@ -49,14 +46,14 @@ package final class HostedMember: @unchecked Sendable {
             status: inbox.status, output: output)
     }
 
-    /// Takes the first turn; what came before waits for it.
+    /// Starts the replica and runs the first turn, which handles any input that arrived earlier.
     package func start(on host: some MemberHost) {
         replica.start(now: host.now)
         host.send(after: [])
         turn(on: host)
     }
 
-    /// Takes what came, has the replica decide on it, and sends what it says.
+    /// Drains the inbox, runs the replica on that input, and sends its output.
     package func turn(on host: some MemberHost) {
         guard !isStopped else { return }
         inbox.take(&requests, &notifications)
@@ -70,16 +67,15 @@ package final class HostedMember: @unchecked Sendable {
         requests.removeAll(keepingCapacity: true)
         notifications.removeAll(keepingCapacity: true)
         if replica.endTurn(now: host.now) { return host.wake(.afterReading) }
-        // The connections have their turn once the window of what is under way is full: then requests gather.
+        // While the window of in-flight work is full, the thread serves connections and requests accumulate.
         let needsAnotherTurn = inbox.endTurn(
             coalescing: replica.coalescing, awaitsSaves: replica.awaitsSaves)
         host.wake(needsAnotherTurn ? .soon : .at(replica.nextWake))
     }
 
-    /// Takes no more turns.
     package func stop() { isStopped = true }
 
-    /// Takes news of the log, on its writer's thread.
+    /// Handles a notification from the log, on the log writer's thread.
     package func take(_ notifications: ReplicaNotification, on host: some MemberHost) {
         inbox.add(notifications)
         if case .logFailed = notifications { checkpoints.logFailed() }

@@ -1,26 +1,24 @@
-// MemberHost.swift: what a member needs of the machine that it runs on, beside the disk.
-// Belongs here: the seam. Never here: a machine (Server/Node has the real one, Simulation/Node a simulated one).
+// MemberHost.swift: what a member needs from its runtime environment, apart from the disk.
+// Belongs here: the protocol. Never here: implementations (the real one in Server/Node, a simulated one in Simulation).
 
-/// Time, sending, waking and background work.
+/// Provides a member with a clock, message delivery, scheduling and background work.
 package protocol MemberHost {
-    /// What the monotonic clock shows.
+    /// The monotonic time.
     var now: Tick { get }
-    /// Sends what the replica has said in a turn.
-    ///
-    /// - Parameter requests: what the turn took.
+    /// Sends the output of a turn that took `requests` from the inbox.
     func send(after requests: [ReplicaRequest])
-    /// Has the next turn taken, unless what comes in calls for one before.
+    /// Schedules the next turn; new input may trigger one earlier.
     func wake(_ next: NextTurn)
-    /// Has the work of checkpoints gone on with, though its time has not come; from any thread.
+    /// Resumes checkpoint work ahead of schedule; callable from any thread.
     func resumeCheckpoints()
 }
 
-/// When the replica's next turn has to come.
+/// When the replica's next turn must run.
 package enum NextTurn: Equatable {
-    /// Once whoever else is on the thread has had a turn.
+    /// After the other pending work on the thread has run.
     case soon
-    /// Once the connections were read for a while: this turn was long, and other members wait to be heard.
+    /// After reading from the connections for a while, because peers' messages queued up during a long turn.
     case afterReading
-    /// At this moment; nil for never.
+    /// At the given time; nil for never.
     case at(Tick?)
 }

@@ -1,43 +1,42 @@
 // MemberSteps.swift: in which order the parts of a member start and stop.
-// Belongs here: the order. Never here: what a step takes, which the host knows (ServerNode.swift, Simulation/World).
+// Belongs here: the order. Never here: how the host implements each step (ServerNode.swift, Simulation/World).
 // Source: Architecture.md, "Start and stop".
 
 #if SIMULATION
     internal import Etcd
 #endif
 
-/// A step of a start; the store is open, and nothing runs on it.
+/// The startup steps, in order; the store is already open but idle.
 package enum StartStep: CaseIterable {
-    /// The log saves what it gets.
+    /// Start the log writer.
     case log
-    /// The other members can be reached.
+    /// Connect to the other members.
     case connect
-    /// The replica takes turns.
+    /// Start running the replica's turns.
     case turns
-    /// Checkpoints are written.
+    /// Start writing checkpoints.
     case checkpoints
-    /// A founder without data asks the others whether it may take part.
+    /// On an initial member without data, ask the peers whether it may take part.
     case confirm
-    /// Clients are let in once there is something to serve.
+    /// Serve clients once `ClientGate` opens.
     case serve
 }
 
-/// A step of a stop; each begins when the one before is over.
+/// The shutdown steps; each starts when the previous one has finished.
 package enum StopStep {
-    /// Leadership goes to another member, so that clients who are sent away find a leader.
+    /// Transfer leadership first, so that disconnected clients find a leader.
     case transferLeadership
-    /// Calls end, and no new ones come.
+    /// Finish client calls and accept no new ones.
     case endCalls
-    /// The replica takes no more turns.
+    /// Stop running the replica's turns.
     case endTurns
-    /// The connections with the other members close.
+    /// Close the peer connections.
     case disconnect
-    /// What is committed goes into the database file; the log has to save the intent of that.
+    /// Write committed changes to the database file; the log must still be open to persist the checkpoint intent.
     case checkpoint
-    /// The log saves the rest, and is sealed.
+    /// Flush and seal the log.
     case sealLog
 
-    /// All of them, in order.
     package static var order: [StopStep] {
         #if SIMULATION
             if ServerBug.logSealedFirst.isPlanted {

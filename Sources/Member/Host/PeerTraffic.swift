@@ -1,20 +1,19 @@
-// PeerTraffic.swift: what a host gathers for another member during a turn, to send it at once.
-// Belongs here: which message replaces which. Never here: bytes (PeerFrame.swift), connections.
+// PeerTraffic.swift: collects a turn's output for one peer, so that it is sent together.
+// Belongs here: dropping superseded messages. Never here: encoding (PeerFrame.swift), connections.
 
 package import Raft
 
-/// What one turn of the replica has for one member.
 package struct PeerTraffic {
     package let member: UInt64
     package var messages: [Message] = []
     package var requests: [ForwardedRequest] = []
     package var responses: [ForwardedResponse] = []
-    /// Behind all that, the connections with the member are broken.
+    /// Whether to close the connections to the peer after sending.
     package var disconnectsAfterward = false
 
     package init(member: UInt64) { self.member = member }
 
-    /// Adds a message, in the place of the one before if that is worth nothing any more.
+    /// Appends a message, replacing the previous one if the new message supersedes it.
     package mutating func add(_ message: Message) {
         if let last = messages.last, message.supersedes(last) { messages.removeLast() }
         messages.append(message)

@@ -1,11 +1,11 @@
-// LeaseClock.swift: when each lease runs out, by the leader's monotonic clock.
+// LeaseClock.swift: tracks when each lease expires, by the leader's monotonic clock.
 // Belongs here: deadlines and their order. Never here: stored leases (Storage), revoking (Replica).
 // Source: Rules.md L1, L3-L7, L11. Invariant: each lease has at least one heap entry at or before
-// its deadline, so none is forgotten; a stale entry is pushed again when it comes up.
+// its deadline, so none is missed; an outdated entry is pushed again when it reaches the top.
 
 internal import Etcd
 
-/// Milliseconds of a clock that never goes back; its zero means nothing.
+/// A monotonic time in milliseconds, with an arbitrary origin.
 package struct Tick: Hashable, Comparable, Sendable {
     package let milliseconds: UInt64
 
@@ -21,7 +21,7 @@ package struct Tick: Hashable, Comparable, Sendable {
         Tick(milliseconds: self.milliseconds + milliseconds)
     }
 
-    /// Milliseconds from `earlier` to this; 0 if it lies ahead.
+    /// The milliseconds since `earlier`; 0 if that time is in the future.
     package func since(_ earlier: Tick) -> UInt64 {
         milliseconds > earlier.milliseconds ? milliseconds - earlier.milliseconds : 0
     }
@@ -30,15 +30,15 @@ package struct Tick: Hashable, Comparable, Sendable {
 /// A lease that is granted and not yet revoked.
 package struct Lease: Equatable, Sendable {
     let id: Int64
-    /// Granted seconds.
+    /// The granted TTL in seconds.
     let timeToLive: Int64
     var deadline: Tick
-    /// Seconds last written down by `LeaseTable`; below `timeToLive` only after a checkpoint.
+    /// The remaining seconds last persisted in `LeaseTable`; below `timeToLive` only after a lease checkpoint.
     var checkpointed: Int64
-    /// The last log entry that wrote it down: before that is committed nobody may rely on the lease.
+    /// The last log entry that persisted the lease; the lease must not be relied on until that entry commits.
     var entry: UInt64 = 0
 
-    /// Gives it its full time again, from `now` on or from a later renewal.
+    /// Extends the deadline to a full TTL from `now`, unless it is already later.
     mutating func renew(now: Tick) {
         #if SIMULATION
             if ServerBug.leaseHalved.isPlanted {
@@ -55,24 +55,22 @@ package struct Lease: Equatable, Sendable {
 
 /// All leases with their deadlines; on the leader only.
 struct LeaseClock: Sendable {
-    // Looked up by id; iterated only where no order shows.
+    // Iterated only where the order cannot affect the result, to stay deterministic.
     private var leases: [Int64: Lease] = [:]
     // A binary heap, soonest first; ties by id, so that expiry is the same on every run.
     private var heap: [(deadline: Tick, id: Int64)] = []
-    // Where loops renew leases; copies of this share it.
+    // The leases that event loops renew directly; copies of this struct share the object.
     private var shared = SharedLeases()
-    // When the last long turn began, and until when leases are judged as of then.
+    // Until `until`, expiry is evaluated as of `began`, the start of the last long turn.
     private var stall = (began: Tick(milliseconds: 0), until: Tick(milliseconds: 0))
-    /// The last log entry that is committed: no lease ends before the entry that wrote it down is.
+    /// The commit index; a lease does not expire before the entry that persisted it is committed.
     var committedIndex: UInt64 = 0
 
-    /// Entries of the heap beyond two for each lease before it is made anew.
+    /// The heap is rebuilt once it exceeds two entries per lease by this many.
     private static let heapSpare = 64
 
-    /// The number of leases.
     var count: Int { leases.count }
 
-    /// The number of deadlines that are kept for them.
     var deadlineCount: Int { heap.count }
 
     subscript(id: Int64) -> Lease? { leases[id].map(withRenewal) }
@@ -90,14 +88,13 @@ struct LeaseClock: Sendable {
         push((lease.deadline, lease.id))
     }
 
-    /// Forgets a lease.
     mutating func remove(_ id: Int64) {
         _ = shared.remove(id)
-        // Its heap entry goes when it comes up.
+        // The heap entry is discarded when it reaches the top.
         leases[id] = nil
     }
 
-    /// Gives a lease its full time again; nil if there is none, or if its time is over (L3).
+    /// Renews a lease for its full TTL; nil if it does not exist or has expired (L3).
     mutating func renew(_ id: Int64, now: Tick) -> Lease? {
         #if SIMULATION
             if ServerBug.leaseRenewalIgnored.isPlanted { return leases[id] }
@@ -109,35 +106,34 @@ struct LeaseClock: Sendable {
         return lease
     }
 
-    /// Notes a long turn: what came since it began to keep leases alive may not have been heard yet.
+    /// Postpones expiry after a long turn, because keepalives that arrived during the turn may still be unread.
     mutating func compensateForStall(from began: Tick, to end: Tick) {
         stall = (began, end.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds))
     }
 
-    /// Whether a lease's time is over, and no keep-alive that came in time can still be unheard.
+    /// Whether a lease is past its deadline and no timely keepalive can still be unread.
     private func isExpired(_ lease: Lease, now: Tick) -> Bool {
         lease.deadline <= (now < stall.until ? stall.began : now)
     }
 
-    /// Begins the time of a lease whose grant is committed: whoever asked for it hears of it now.
+    /// Restarts a lease's TTL when its grant commits, which is when the client gets the response.
     mutating func begin(_ id: Int64, now: Tick) {
         unshare(id)
         leases[id]?.renew(now: now)
     }
 
-    /// Takes a lease off the board, with what loops did to it.
+    /// Stops sharing a lease with the event loops, keeping their renewals.
     mutating func unshare(_ id: Int64) {
         if let deadline = shared.remove(id) { leases[id]?.extend(to: deadline) }
     }
 
-    /// Takes all leases off the board: from now on only the replica renews them, and what is said of them
-    /// misses no renewal.
+    /// Stops sharing all leases, so that only the replica renews them and its deadlines reflect every renewal.
     mutating func unshareAll() {
         for id in leases.keys { unshare(id) }
     }
 
-    /// Takes over the deadlines of leases that both know, with what excuses them, and nothing else: what
-    /// `former` noted as written down, or granted anew, may have been in the batch that is void.
+    /// Copies only the stall compensation and the deadlines of common leases from `former`, whose lease checkpoints and
+    /// grants may belong to a discarded batch.
     mutating func keepDeadlines(of former: LeaseClock) {
         stall = former.stall
         for var lease in leases.values {
@@ -147,32 +143,30 @@ struct LeaseClock: Sendable {
         }
     }
 
-    /// Notes what was written down.
+    /// Records a lease checkpoint, which persisted the remaining seconds in log entry `entry`.
     mutating func checkpoint(_ id: Int64, remaining: Int64, entry: UInt64) {
-        // The next renewal has to come by the replica again, which writes down that it was one.
+        // The next renewal must go through the replica, which persists the reset of the TTL.
         unshare(id)
         leases[id]?.checkpointed = remaining
         leases[id]?.entry = entry
     }
 
-    /// Begins to share leases by an empty board.
+    /// Clears `shared` and uses it to share leases from now on.
     mutating func use(_ shared: SharedLeases) {
         shared.clear()
         self.shared = shared
     }
 
-    /// Lets event loops renew a lease, unless a renewal has to be written down.
+    /// Lets event loops renew a lease, unless its next renewal must be persisted.
     func share(_ lease: Lease) {
         guard lease.checkpointed >= lease.timeToLive else { return }
         shared.put(lease.id, timeToLive: lease.timeToLive, deadline: lease.deadline)
     }
 
-    /// When to look again; nil without leases.
+    /// When to check for expired leases next; nil if there are none.
     var nextDeadline: Tick? { heap.first?.deadline }
 
-    /// Up to `limit` leases whose time is over, soonest first.
-    ///
-    /// They stay until `remove`.
+    /// Returns up to `limit` expired leases, earliest first; they stay registered until `remove`.
     mutating func expired(now: Tick, limit: Int) -> [Int64] {
         var ids: [Int64] = []
         while ids.count < limit, let first = heap.first, first.deadline <= now {
@@ -208,9 +202,9 @@ struct LeaseClock: Sendable {
         leases.values.map(withRenewal).sorted { ($0.deadline, $0.id) < ($1.deadline, $1.id) }
     }
 
-    /// The leases of more than so many seconds that run out first, soonest first.
+    /// The `limit` leases that expire first among those with a TTL above `seconds`, earliest first.
     ///
-    /// There may be a million: only twice as many as asked for are ever sorted together.
+    /// There may be a million leases, so at most twice `limit` are sorted at a time.
     func soonest(_ limit: Int, longerThan seconds: Int64) -> [Int64] {
         var found: [(deadline: Tick, id: Int64)] = []
         for lease in leases.values where lease.timeToLive > seconds {
@@ -222,9 +216,9 @@ struct LeaseClock: Sendable {
         return found.sorted(by: <).prefix(limit).map(\.id)
     }
 
-    /// Adds the entry of a lease that is there.
+    /// Adds a heap entry for a lease that is already in `leases`.
     private mutating func push(_ entry: (deadline: Tick, id: Int64)) {
-        // Each lease that is removed and granted anew under its id leaves one behind.
+        // Rebuild to drop stale entries: each lease that is removed and granted again with the same ID leaves one.
         guard heap.count <= 2 * leases.count + Self.heapSpare else {
             heap = leases.values.map { ($0.deadline, $0.id) }.sorted(by: <)
             return

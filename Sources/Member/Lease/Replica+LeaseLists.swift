@@ -5,7 +5,6 @@
 internal import Etcd
 
 extension Replica {
-    /// Queues a list on the leader.
     func queueLeaseList(_ request: ReplicaRequest) {
         if !leaseLists.admit(request, deadline: requestDeadline) {
             fail(request.origin, .tooManyRequests)

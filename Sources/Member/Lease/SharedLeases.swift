@@ -2,7 +2,7 @@
 // Belongs here: renewal. Never here: expiry, and when a deadline applies (LeaseClock.swift).
 // Source: Rules.md L3. Only for a leader that is the sole voter: no other member can revoke a lease meanwhile.
 //
-//   renewed through the replica --> shared ("on the board") --(revoked, expired, persisted, leadership lost)--> removed
+//   renewed through the replica --> shared --(revoked, expired, persisted, leadership lost)--> removed
 //
 // Invariants: a shared lease is committed and not revoked. Removing it and reading its deadline are one atomic step, so
 // a lease whose renewal was acknowledged does not expire early. After its deadline, only the replica decides what
@@ -22,7 +22,7 @@ package final class SharedLeases: @unchecked Sendable {
     // Looked up by id, never iterated.
     private var entries: [Int64: Entry] = [:]
 
-    /// Renews a lease from an event loop; its time to live, or nil if the replica has to be asked.
+    /// Renews a lease from an event loop; returns its TTL, or nil if the request must go to the replica.
     package func renew(_ id: Int64, now: Tick) -> Int64? {
         monitor.lock()
         defer { monitor.unlock() }
@@ -35,28 +35,28 @@ package final class SharedLeases: @unchecked Sendable {
         return timeToLive
     }
 
-    /// When a lease ends by what loops did; nil if it is not here.
+    /// The deadline including renewals by event loops; nil if the lease is not shared.
     func deadline(of id: Int64) -> Tick? {
         monitor.lock()
         defer { monitor.unlock() }
         return entries[id]?.deadline
     }
 
-    /// Lets loops renew a lease from now on.
+    /// Lets event loops renew a lease.
     func put(_ id: Int64, timeToLive: Int64, deadline: Tick) {
         monitor.lock()
         defer { monitor.unlock() }
         entries[id] = Entry(timeToLive: timeToLive, deadline: deadline)
     }
 
-    /// Ends that for one lease, and says when it ends by what loops did.
+    /// Stops sharing a lease; returns its deadline including renewals by event loops.
     func remove(_ id: Int64) -> Tick? {
         monitor.lock()
         defer { monitor.unlock() }
         return entries.removeValue(forKey: id)?.deadline
     }
 
-    /// Ends that for all leases; what loops renewed is forgotten.
+    /// Stops sharing all leases, discarding renewals by event loops.
     func clear() {
         monitor.lock()
         defer { monitor.unlock() }

@@ -4,10 +4,10 @@
 
 internal import Raft
 
-/// What a member announces; 0 is unknown, as for an older release.
+/// A member's announced memory limit and free disk space; 0 means unknown, as for an older release.
 struct MemberCapacity: Hashable, Sendable {
     var memoryMebibytes: UInt32 = 0
-    /// One more than is free.
+    /// The free disk space in MiB, plus one so that 0 can mean unknown.
     var diskMebibytes: UInt32 = 0
 
     var freeDiskBytes: UInt64? { diskMebibytes == 0 ? nil : UInt64(diskMebibytes - 1) << 20 }
@@ -21,9 +21,7 @@ extension MemberCapacity {
     }
 }
 
-/// The last announcement of each other member.
-///
-/// It outlasts a connection: a member that is down has to catch up later.
+/// The last capacity that each peer announced; kept after a disconnect, because the peer must catch up later.
 struct ClusterCapacity {
     private let own: MemoryBudget
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []
@@ -39,7 +37,6 @@ struct ClusterCapacity {
         keep(current)
     }
 
-    /// Forgets the announcements of all but these members.
     mutating func keep(_ current: [MemberID]) {
         members.removeAll { !current.contains($0.id) }
         var limitBytes = own.limitBytes
@@ -49,7 +46,7 @@ struct ClusterCapacity {
         budget = MemoryBudget(limitBytes: limitBytes)
     }
 
-    /// Whether a member is known to have less free disk space.
+    /// Whether a member is known to have less than `diskBytes` of free disk space.
     func lacks(diskBytes: UInt64, _ id: MemberID) -> Bool {
         members.first { $0.id == id }?.capacity.freeDiskBytes.map { $0 < diskBytes } ?? false
     }

@@ -7,10 +7,10 @@ package import Storage
 
 /// The limits of one member, or of the smallest member of a cluster.
 package struct MemoryBudget: Equatable, Sendable {
-    /// The limit of the whole process.
+    /// The memory limit of the whole process.
     package let limitBytes: Int
 
-    /// A server cannot work with less; only the simulator's members have lower limits.
+    /// The minimum for a real server; only simulated members have lower limits.
     package static let limitBytesMin = 64 << 20
     /// A limit at which every share has its maximum size.
     package static let unlimitedBytes = 1 << 40
@@ -28,7 +28,6 @@ package struct MemoryBudget: Equatable, Sendable {
 
     // MARK: pages
 
-    /// The options of the page store.
     package var pageOptions: PageStoreOptions {
         var options = PageStoreOptions(
             cacheBytes: cacheBytes(databaseBytes: 0), writerCacheBytes: writerCacheBytes)
@@ -39,7 +38,7 @@ package struct MemoryBudget: Equatable, Sendable {
     private var cacheAndTableBytes: Int { share(16) }
     private var writerCacheBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// The page cache, which gives up to three quarters of its share to the page table.
+    /// The page cache size; the page table may take up to three quarters of their common share.
     package func cacheBytes(databaseBytes: Int) -> Int {
         let left = cacheAndTableBytes - Self.tableBytes(databaseBytes)
         return min(64 << 20, max(left, cacheAndTableBytes / 4))
@@ -52,13 +51,13 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The smallest limit that leaves enough memory beside the page table of a database.
     package static func limitBytes(forDatabaseBytes bytes: Int) -> Int { 8 * tableBytes(bytes) }
 
-    /// What the page table and the leader's leases take from the memory of clients.
+    /// The bytes that the page table and the leader's leases take out of the clients' share.
     package func overflowBytes(databaseBytes: Int, leases: Int) -> Int {
         let table = max(0, Self.tableBytes(databaseBytes) - cacheAndTableBytes / 4 * 3)
         return min(table + leases * Self.bytesPerLease, clientBytes / 4)
     }
 
-    /// Changed pages at which a checkpoint begins: half of the database, within bounds.
+    /// The size of dirty pages that triggers a checkpoint: half of the database, within bounds.
     ///
     /// A checkpoint writes a page once however often it changed, so scattered updates of a large database cost fewer
     /// bytes the longer it waits.
@@ -66,17 +65,17 @@ package struct MemoryBudget: Equatable, Sendable {
         share(20, atMost: min(max(databaseBytes / 2, 16 << 20), 128 << 20))
     }
 
-    /// Page versions above which a leader slows writes down until a checkpoint has caught up.
+    /// The size of page versions above which a leader throttles writes until a checkpoint has caught up.
     func throttleBytes(databaseBytes: Int) -> Int {
         let bytes = max(
             ReplicaLimits.overlayBytesMax, 2 * checkpointBytes(databaseBytes: databaseBytes))
         return share(8, atMost: bytes)
     }
 
-    /// Page versions above which the readers of old states are canceled.
+    /// The size of page versions above which readers of old states are canceled.
     package var pinnedBytes: Int { share(7, atMost: PageLimits.copiedOverlayBytesMax) }
 
-    /// Page versions at which a leader begins no batch and a follower accepts no entry.
+    /// The size of page versions at which a leader starts no batch and a follower accepts no entry.
     var versionBytes: Int { share(6, atMost: 1 << 30) }
 
     // MARK: writes
@@ -87,58 +86,56 @@ package struct MemoryBudget: Equatable, Sendable {
     /// Bytes of requests, or of responses, after which a batch takes no further request.
     var batchBytes: Int { share(64, atMost: ReplicaLimits.bytesPerBatchMax) }
 
-    /// The pages that one batch may change.
+    /// The maximum size of the pages that one batch may change.
     var batchPageBytes: Int { share(9, atMost: 1 << 30) }
 
-    /// The log entries of one batch together; they stay in memory until the last is committed.
+    /// The maximum total size of one batch's log entries, which stay in memory until the last is committed.
     var batchEntryBytes: Int { share(20, atMost: 208 << 20) }
 
-    /// Entries that wait for their commit or for the disk, above which no more are proposed or accepted.
+    /// The size of uncommitted or unsaved entries above which no more are proposed or accepted.
     var inFlightBytes: Int { share(64, atMost: ReplicaLimits.bytesInFlightMax) }
 
-    /// Unacknowledged entries for one follower, and the size at which a batch is split.
+    /// The limit on unacknowledged entries per follower, and the size at which a batch is split.
     var replicationWindowBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// Requests that a follower has forwarded and that have no response yet.
+    /// The limit on requests that a follower has forwarded and that have no response yet.
     var forwardWindowBytes: Int { share(128, atMost: ReplicaLimits.forwardedUnacknowledgedBytesMax) }
 
-    /// Responses that wait for one event loop or one follower, above which large ones are dropped.
+    /// The size of responses queued for one event loop or follower above which large responses are dropped.
     package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.responseBytesMax) }
 
-    /// Responses that wait for a quorum, above which the leader begins no batch and lists no leases.
+    /// The size of responses awaiting a quorum above which the leader starts no batch and lists no leases.
     var heldResponseBytes: Int { messageBytes }
 
-    /// Applied entries that stay in memory for members that lag a little; older ones are read from the log.
+    /// The limit on applied entries kept in memory for slightly lagging members; older entries are read from the log.
     var retainedEntryBytes: Int { share(128, atMost: 8 << 20) }
 
-    /// Receipts of recent entries: those of seven seconds at 30,000 forwarded puts per second.
+    /// The limit on receipts of recent entries; 16 MiB holds seven seconds at 30,000 forwarded puts per second.
     var receiptBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// Events of one batch, and those that wait for an event loop; watches read further ones from the store.
+    /// The limit on events per batch and per event loop queue; watches read any further events from the store.
     var eventBytes: Int { share(64, atMost: ReplicaLimits.eventBytesPerLoopMax) }
 
-    /// The most keys that one request may delete, if they are short.
+    /// The maximum number of keys that one request may delete, if the keys are short.
     var changesPerRequestMax: Int { share(1536, atMost: ReplicaLimits.changesPerRequestMax) }
 
-    /// The most rows that one step of compaction removes: each may change a page of its own in several trees.
+    /// The maximum number of rows per compaction step; each row may dirty a separate page in several B-trees.
     var compactionStepMax: Int { batchPageBytes / (4 * PageLimits.pageBytes) }
 
-    /// The most pages that one step moves to shrink the file: each changes its parent and its pointer map too.
+    /// The maximum pages moved per step to shrink the file; each move also dirties a parent and a pointer map page.
     var reclamationStepMax: Int { batchPageBytes / (6 * PageLimits.pageBytes) }
 
-    /// The most leases, which the leader keeps in memory.
+    /// The maximum number of leases, which the leader keeps in memory.
     var leasesMax: Int { share(2048) }
     private static let bytesPerLease = 160
 
-    /// Users, roles and permissions.
-    ///
-    /// The leader and each event loop keep a copy.
+    /// The limit on users, roles and permissions, of which the leader and each event loop keep a copy.
     var authBytes: Int { share(128) }
 
-    /// The most logins, which the leader keeps in memory.
+    /// The maximum number of logins, which the leader keeps in memory.
     var loginsMax: Int { share(4096, atMost: AuthLimits.loginsMax) }
 
-    // MARK: the rest
+    // MARK: other shares
 
     /// Free memory that the allocator keeps at the end of a heap.
     package var allocatorBytes: Int { share(128, atMost: 64 << 20) }
@@ -146,7 +143,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The program's own data, its threads, SQLite's connections and the buffers of the log.
     private var programBytes: Int { share(5, atMost: 12 << 20) }
 
-    /// What the store takes at most in a cluster of three.
+    /// The maximum memory use of the store in a three-member cluster.
     ///
     /// Entries count twice, because the log's queue copies them.
     var storeBytes: Int {
@@ -156,34 +153,34 @@ package struct MemoryBudget: Equatable, Sendable {
         return programBytes + pages + entries + peers + eventBytes + allocatorBytes
     }
 
-    /// What clients share.
+    /// The memory that all clients share.
     ///
     /// An eighth of the limit above 128 MiB is left for the kernel and for fragmentation.
     package var clientBytes: Int { limitBytes - storeBytes - max(0, limitBytes - (128 << 20)) / 8 }
 
-    /// The most event loops for clients: each has buffers and database connections of its own.
+    /// The maximum number of client event loops; each has its own buffers and database connections.
     package var loopsMax: Int { max(1, limitBytes / (128 << 20)) }
 
-    /// What one list may hold to order its keys.
+    /// The memory that one list may use to sort its keys.
     package var listBytes: Int { clientBytes / 5 }
 
-    /// The events that one step of watches holds; a larger revision is streamed to each watch.
+    /// The limit on events in one catch-up step of watches; a larger revision is streamed to each watch.
     package func watchStepBytes(loops: Int) -> Int { min(16 << 20, clientBytes / 16 / loops) }
 
-    /// The beginnings of lists that one event loop keeps encoded, so that it need not read them twice.
+    /// The limit on the leading parts of lists that one event loop keeps encoded, to avoid reading them twice.
     package func encodedListBytes(loops: Int) -> Int { min(40 << 20, clientBytes / 8 / loops) }
 
-    /// Lists and hashes that one event loop reads at a time: each has buffers for the largest value.
+    /// The maximum concurrent lists and hashes per event loop; each has buffers for the largest value.
     package func longReadsMax(loops: Int) -> Int {
         min(max(clientBytes / loops / (10 << 20), 2), LoopStore.longReadsMax)
     }
 
-    /// Keepalives that wait on one event loop, at 1 KiB each; those of eight loops fit into the replica's queue.
+    /// The maximum pending keepalives per event loop, at 1 KiB each; those of eight loops fit in the replica's queue.
     package func keepAlivesMax(loops: Int) -> Int {
         min(4000, max(2000, 16_000 / loops), clientBytes / 10 / loops / 1024)
     }
 
-    /// What one snapshot download is charged for its buffers.
+    /// The memory charged to one snapshot download for its buffers.
     package var snapshotBytes: Int { min(8 << 20, clientBytes / 6) }
 
     /// What SQLite may allocate for one SQL query; its worker process takes about three times as much.
@@ -194,7 +191,7 @@ package struct MemoryBudget: Equatable, Sendable {
 }
 
 extension ReplicaSettings {
-    /// Makes the replica keep to a budget.
+    /// Applies a memory budget to the replica's settings.
     package mutating func keep(to budget: MemoryBudget) {
         memory = budget
         overlayBytesMax = budget.versionBytes

@@ -1,19 +1,19 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
 // Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
-// The parts of a batch are committed one by one, and a snapshot has none until it has all. A committed part therefore
-// does not show that the others can finish the batch; only the leader's snapshot does.
+// The parts of a batch are committed one by one, but a snapshot contains either all of them or none. A committed part
+// therefore does not prove that the other members can commit the whole batch; only a snapshot that contains it does.
 
 internal import Raft
 
-/// A batch that only a leader makes which did not know this member's limit.
+/// A batch that exceeds this member's memory budget, proposed by a leader that did not know that budget.
 struct OversizedBatch {
     enum Decision { case wait, fetchSnapshot, accept }
 
     private var entry: EntryID
     private var commit: LogIndex
     private let since: Tick
-    /// Snapshots that lacked the batch while `commit` was what it is.
+    /// The number of snapshots that lacked the batch since `commit` last advanced.
     private var uselessSnapshots = 0
     private var isAccepted = false
 
@@ -21,7 +21,7 @@ struct OversizedBatch {
         (self.entry, self.commit, since) = (entry, commit, now)
     }
 
-    /// Notes an entry if it is the same one, or the next part; false if it belongs to another batch.
+    /// Records `next` if it is the same entry or the batch's next part; returns false if it belongs to another batch.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
         if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }
@@ -29,7 +29,7 @@ struct OversizedBatch {
         return true
     }
 
-    /// The leader's snapshot did not have the batch.
+    /// Records that a snapshot from the leader did not contain the batch.
     mutating func noteUselessSnapshot() { uselessSnapshots += 1 }
 
     /// - Parameter electionTimeout: the election timeout, in milliseconds.

@@ -1,22 +1,20 @@
-// PageMemory.swift: what has to wait while versions of pages take too much memory.
-// Belongs here: the rules. Never here: the versions (Storage/Pages), when a copy of the database is ended
-// (SnapshotReader.swift).
-// Why: a version of each changed page stays until the next checkpoint has written it, and for as long as somebody reads
-// a state that has it.
+// PageMemory.swift: backpressure on writes while page versions use too much memory.
+// Belongs here: the rules. Never here: the versions (Storage/Pages), canceling snapshot reads (SnapshotReader.swift).
+// Why: a version of each changed page stays in memory until a checkpoint has written it and no reader needs it.
 
 internal import Storage
 
-/// What the store says of the memory that it takes.
+/// The page store's memory usage.
 protocol PageUsage: AnyObject {
-    /// Bytes of all versions.
+    /// The size of all page versions.
     var overlayBytes: Int { get }
-    /// Bytes of those that no state needs any more but that some reader keeps from being used again.
+    /// The size of obsolete versions that cannot be reused yet because of an active reader.
     var retiredBytes: Int { get }
-    /// Bytes of those that the next checkpoint has to write.
+    /// The size of the versions that the next checkpoint must write.
     var dirtyBytes: Int { get }
-    /// Whether somebody reads a state from before the last checkpoint: to write is not enough, then.
+    /// Whether a reader pins a state older than the last checkpoint, so that checkpointing alone cannot free memory.
     var servesOldReader: Bool { get }
-    /// Lets go of what no reader needs any more.
+    /// Frees the versions that no reader needs anymore.
     func collect()
 }
 
@@ -24,10 +22,10 @@ extension PageStore: PageUsage {
     var servesOldReader: Bool { statistics().oldestPinnedIndex < checkpointState.index }
 }
 
-/// The bounds of that memory, and what follows from them.
+/// Decides when writes must wait because of the memory that page versions use.
 struct PageMemory {
     private let usage: any PageUsage
-    /// At this size no entry is accepted and no batch is begun.
+    /// The size of page versions at which no entry is accepted and no batch is started.
     private let bytesMax: Int
 
     init(of usage: any PageUsage, bytesMax: Int) { (self.usage, self.bytesMax) = (usage, bytesMax) }
@@ -35,19 +33,19 @@ struct PageMemory {
     /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
     var isFull: Bool {
         guard usage.overlayBytes >= bytesMax else { return false }
-        // Readers of old states may be gone, and only a publication would notice that.
+        // Readers of old states may have finished, and otherwise only publishing would free their versions.
         usage.collect()
         return usage.overlayBytes >= bytesMax
     }
 
-    /// Whether a reader that does not get on keeps so much from being used again that no batch may be begun.
+    /// Whether a stalled reader pins so much memory that no batch may start.
     ///
-    /// The last defence: long reads let go of it with each step (`LoopReader.readResumable`), and few steps take seconds:
-    /// where a disk hangs, or millions of keys are sorted. If it lasts another member has to lead.
+    /// This is a last resort: long reads release that memory after each step (`LoopReader.readResumable`), and a step
+    /// takes seconds only if a disk hangs or millions of keys are sorted. If it persists, another member must lead.
     var isBlockedByReader: Bool {
         if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }
-        // The reader may be gone, and nothing is published that would bring it to light.
+        // The reader may have finished, and while batches are blocked no publish would free its versions.
         usage.collect()
         return usage.retiredBytes >= bytesMax / 2
     }
@@ -55,8 +53,8 @@ struct PageMemory {
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
     ///
     /// - Parameters:
-    ///   - waited: how long ago the last one was begun, in milliseconds.
-    ///   - throttleBytes: the page versions above which it may have to.
+    ///   - waited: the milliseconds since the last batch started.
+    ///   - throttleBytes: the size of page versions above which batches may be delayed.
     func delaysBatch(after waited: UInt64, throttleBytes: Int = ReplicaLimits.overlayBytesMax)
         -> Bool
     {
@@ -65,11 +63,11 @@ struct PageMemory {
         let doublings = min(excess >> ReplicaLimits.overlayShift, ReplicaLimits.overlayDoublingsMax)
         guard waited < ReplicaLimits.overlayPauseMilliseconds << doublings else { return false }
         guard usage.servesOldReader else { return true }
-        // Where the reader of an old state is what holds pages, to write less would not make it faster.
+        // If a reader of an old state is pinning the pages, throttling writes further would not speed it up.
         return waited < ReplicaLimits.overlayPauseMilliseconds
             && usage.dirtyBytes > throttleBytes
     }
 
-    /// Whether somebody copies an old state, for whom a version of each page that changes is kept.
+    /// Whether a reader, such as a snapshot, pins an old state while a significant amount of page versions is held.
     var servesCopy: Bool { usage.overlayBytes > bytesMax / 16 && usage.servesOldReader }
 }

@@ -25,7 +25,7 @@ extension Replica {
         return wantsCheckpoint
     }
 
-    /// Accepts a leader's entries as far as there is memory and disk space; the leader sends the others again.
+    /// Accepts as many of a leader's entries as memory and disk space allow; the leader resends the rest.
     ///
     /// A few bytes of an entry can change a whole page, so a long message is accepted in slices. The committed entries
     /// of each slice are applied before the next one is considered.
@@ -75,7 +75,7 @@ extension Replica {
         return decision != .accept
     }
 
-    /// The entry with which a batch exceeds twice what this member would propose itself.
+    /// The first entry at which a batch exceeds twice the size that this member would propose; nil if there is none.
     private func firstOversized(of entries: [Entry], after previous: EntryID) -> EntryID? {
         guard !entries.isEmpty else { return nil }
         var (pageBytes, entryBytes, term) = (0, 0, previous.term)
@@ -99,7 +99,7 @@ extension Replica {
         return nil
     }
 
-    /// An outcome for an event loop, without its response if that is large and the loop has too many waiting.
+    /// Replaces a large response with an error if the event loop's queued responses exceed their budget.
     func droppingIfOverBudget(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
         guard case .message(let bytes) = outcome, bytes.count > ClientMemory.smallBytesMax,
             output.responseBytesWaiting(on: loop) > settings.memory.queuedResponseBytes
@@ -109,6 +109,6 @@ extension Replica {
 }
 
 extension Entry {
-    /// Bytes of the page versions that applying it creates.
+    /// The size of the page versions that applying the entry creates.
     var pageBytes: Int { kind == .normal ? PageStore.changedBytes(entryPayload: payload) : 0 }
 }

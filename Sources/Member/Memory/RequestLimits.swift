@@ -4,14 +4,13 @@
 
 /// What one request may delete and return, and how long it may take.
 struct RequestLimits {
-    /// The most keys that it may delete.
     var deletionsMax: Int
-    /// The most bytes of those keys, each with `rowBytes`.
+    /// The maximum total size of the deleted keys, counting `rowBytes` extra for each.
     var deletedBytesMax: Int
     var responseBytesMax: Int
     var processorMilliseconds = ProcessorAllowance.requestMilliseconds
 
-    /// What a row takes beside its key.
+    /// The size of a row apart from its key.
     ///
     /// A deletion writes one row to the key index and one to the history.
     static let rowBytes = 24
@@ -24,7 +23,7 @@ struct RequestLimits {
         responseBytesMax = budget.messageBytes
     }
 
-    /// The limits of a request that may have killed the previous leader: about the cost of one large put.
+    /// The limits for a request that may have crashed the previous leader: about the cost of one large put.
     var forRetry: RequestLimits {
         var limits = self
         limits.deletionsMax = min(deletionsMax, 1000)

@@ -1,6 +1,6 @@
-// MigratingMember.swift: what a member with etcd's data tells members that have none, while it waits for a majority.
+// MigratingMember.swift: how a member with etcd's data responds to members without data while it awaits a majority.
 // Belongs here: the two responses. Never here: interpreting them (BootstrapVerdict.swift, BootstrapParticipant.swift).
-// They are those of a member without a leader, so that earlier releases bootstrap no cluster beside it either.
+// The responses look like those of a leaderless member, so that earlier releases also bootstrap no second cluster.
 
 package import Etcd
 package import Storage
@@ -10,12 +10,12 @@ package struct MigratingMember {
     private let identity: Identity
     private let members: [MemberRow]
 
-    /// - Parameter members: as etcd's log names them.
+    /// - Parameter members: the members according to etcd's log.
     package init(identity: Identity, members: [MemberRow]) {
         (self.identity, self.members) = (identity, members)
     }
 
-    /// For a member that starts with --initial-cluster.
+    /// The response to a member that starts with --initial-cluster.
     package var response: BootstrapResponse {
         var response = BootstrapResponse.empty
         (response.clusterID, response.responderID) = (identity.clusterID, identity.memberID)
@@ -24,7 +24,7 @@ package struct MigratingMember {
         return response
     }
 
-    /// For a member that starts with --martlet-members, and for `martlet found`.
+    /// The response to a discovery probe, as from a member that starts with --martlet-members.
     package var participantResponse: ParticipantResponse {
         let own = members.first { $0.id == identity.memberID }
         return .with {

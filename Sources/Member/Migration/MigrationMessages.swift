@@ -5,42 +5,39 @@ internal import Etcd
 
 /// A request from one migrating member to another.
 package struct MigrationRequest: FieldMessage, Hashable {
-    /// The kinds of questions.
     package enum Kind: Int32 {
-        /// Would you vote for me? Nothing is promised by the answer.
+        /// Asks whether the receiver would grant its vote; the response is not binding.
         case preVote = 0
-        /// Vote for me.
         case vote = 1
-        /// I was elected: hold the pages that I name; none while they are being made.
+        /// Asks the receiver to fetch and hold the elected sender's image, which is nil while it is being built.
         ///
-        /// Earlier releases send 2 and reject this number. They must not hold pages made by this release: they would
-        /// start their log at index 1, while the other members continue etcd's log (`LogStart`).
+        /// Earlier releases send 2 and reject this number. They must not hold an image built by this release: they
+        /// would start their log at index 1, while the other members continue etcd's log (`LogStart`).
         case hold = 4
-        /// The cluster runs on the pages that I name.
+        /// Announces the image on which the migrated cluster runs.
         case complete = 3
     }
 
     package var clusterID: UInt64 = 0
-    /// Who asks.
     package var from: UInt64 = 0
     var kindNumber: Int32 = 0
-    /// The ballot that the asker stands in, or would.
+    /// The ballot (the migration's equivalent of a Raft term) in which the sender campaigns or would campaign.
     var ballot: UInt64 = 0
-    /// The ballot in which the asker took the pages it holds; 0 without any.
+    /// The ballot in which the sender accepted its image; 0 if it holds none.
     var imageBallot: UInt64 = 0
     var image: MigrationImage?
-    /// The asker's log, with canvass and vote.
+    /// The outline of the sender's etcd log.
     var outline = EtcdLogOutline()
-    /// Who votes from these pages on, with hold.
+    /// The voters that belong to the image; set in `hold` requests.
     var voters: [String] = []
-    /// Where the asker is reached: the other one's log may end before the asker was added.
+    /// The sender's URLs, needed because the receiver's log may end before the sender was added.
     package var peerURLs: [String] = []
-    /// What the asker's pages were made of; nil without any, and from earlier releases.
+    /// The log position from which the sender's image was built; nil without an image, and from earlier releases.
     var source: MigrationSource?
 
     static var empty: Self { Self() }
 
-    /// What earlier releases send for `hold`.
+    /// The number that earlier releases send for `hold`.
     private static let earlierHold: Int32 = 2
 
     package var kind: Kind? { kindNumber == Self.earlierHold ? .hold : Kind(rawValue: kindNumber) }
@@ -61,37 +58,35 @@ package struct MigrationRequest: FieldMessage, Hashable {
 
 /// The response to a `MigrationRequest`.
 package struct MigrationResponse: FieldMessage, Hashable {
-    /// Why a member does not do what it was asked.
     package enum Rejection: Int32 {
         case none = 0
-        /// It is of another cluster.
+        /// The responder belongs to another cluster.
         case otherCluster = 1
-        /// It knows another entry to be committed than the asker does.
+        /// The two members have different committed entries at the same index.
         case diverged = 2
         /// No entry is in both logs.
         case disjoint = 3
-        /// It has more than the asker.
+        /// The responder has a newer log or image than the sender.
         case ahead = 4
-        /// It has promised something else, or waits for somebody else.
+        /// The responder has made a conflicting promise, or is waiting for another candidate or for the image.
         case promised = 5
-        /// It runs on pages that lack entries which the asker knows to be committed.
+        /// The responder runs on an image that lacks entries which the sender knows to be committed.
         case ownPagesOutdated = 6
-        /// It knows entries to be committed that the asker's pages lack.
+        /// The sender's image lacks entries that the responder knows to be committed.
         case senderPagesOutdated = 7
     }
 
     package var clusterID: UInt64 = 0
-    /// Who answers.
     package var from: UInt64 = 0
     var ballot: UInt64 = 0
-    /// It would vote, or has voted, or holds the pages in that ballot.
+    /// Whether the responder grants the pre-vote or vote, or holds the image in this ballot.
     var isGranted = false
     var rejectionNumber: Int32 = 0
-    /// With a log that has diverged, the entry.
+    /// With `diverged`, the index at which the logs differ.
     package var index: UInt64 = 0
-    /// The pages that the cluster runs on, if it does.
+    /// The digest of the image on which the cluster runs; empty until the migration is complete.
     var finalDigest = ""
-    /// What they were made of; nil from earlier releases.
+    /// The log position from which the final image was built; nil from earlier releases.
     var source: MigrationSource?
 
     static var empty: Self { Self() }
@@ -110,16 +105,15 @@ package struct MigrationResponse: FieldMessage, Hashable {
     }
 }
 
-/// Requests a chunk of the pages that a member holds; the response is the raw bytes.
+/// Requests a chunk of a member's image; the response is the raw bytes.
 package struct MigrationChunkRequest: FieldMessage, Hashable {
-    /// Who asks.
     package var from: UInt64 = 0
     package var digest = ""
     package var offset: UInt64 = 0
 
     package static var empty: Self { Self() }
 
-    /// The bytes of an answer, but for the last one: half of what a frame takes.
+    /// The size of every chunk except the last: half of the frame limit.
     package static let chunkBytes = 512 << 10
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {

@@ -4,16 +4,16 @@
 //   martlet takeover 1
 //   etcd CAT...                       which entries etcd's log has (EtcdLogOutline), in base64; the same
 //                                     bytes carry `source` as a field that earlier releases skip
-//   ballot 9 8e9e05c52164694d         the newest ballot, and whom this member voted for in it; 0 for nobody
-//   pages 9 1052672 SHA256            the ballot they were taken in, their bytes, and what tells them from others
-//   voters 8e9e05c52164694d ...       who votes from these pages on, if etcd's log here names others
-//   founded SHA256                    the cluster runs on these pages
+//   ballot 9 8e9e05c52164694d         the newest ballot, and this member's vote in it; 0 for none
+//   pages 9 1052672 SHA256            the image: the ballot in which it was accepted, its size and its digest
+//   voters 8e9e05c52164694d ...       the image's voters, if they differ from those in the local etcd log
+//   founded SHA256                    the digest of the image on which the cluster runs
 
 internal import Etcd
 
 /// The database that the migrated cluster starts from.
 package struct MigrationImage: FieldMessage, Hashable {
-    /// Its SHA-256, in hexadecimal; empty for none.
+    /// The database's SHA-256 in hexadecimal; empty if there is no image.
     package var digest = ""
     package var byteCount: UInt64 = 0
 
@@ -24,7 +24,6 @@ package struct MigrationImage: FieldMessage, Hashable {
         try fields.field(2, &byteCount)
     }
 
-    /// Whether a text can be a digest.
     package static func isDigest(_ text: some StringProtocol) -> Bool {
         text.utf8.count == 64
             && text.utf8.allSatisfy {
@@ -34,7 +33,7 @@ package struct MigrationImage: FieldMessage, Hashable {
     }
 }
 
-/// The last entry of the log that pages were made of.
+/// The last entry of the etcd log from which an image was built.
 struct MigrationSource: FieldMessage, Hashable {
     var term: UInt64 = 0
     var index: UInt64 = 0
@@ -46,9 +45,9 @@ struct MigrationSource: FieldMessage, Hashable {
         try fields.field(2, &index)
     }
 
-    /// Whether a log has a committed entry that the pages lack.
+    /// Whether `log` has a committed entry that the image lacks.
     ///
-    /// The elected member had all that was committed, so etcd has run again since: after a rollback, for example.
+    /// The elected member had every committed entry, so true means that etcd ran again, for example after a rollback.
     func lacksEntries(of log: EtcdLogOutline) -> Bool {
         #if SIMULATION
             if PeerBug.outdatedPagesAccepted.isPlanted { return false }
@@ -62,7 +61,7 @@ struct MigrationSource: FieldMessage, Hashable {
 }
 
 extension MigrationSource {
-    /// The end of a log.
+    /// The position of the log's last entry.
     init(_ log: EtcdLogOutline) { self.init(term: log.lastTerm, index: log.last) }
 }
 
@@ -79,30 +78,30 @@ private struct OutlineSuffix: FieldMessage, Hashable {
 
 /// The state that must survive a crash; persisted before any message that depends on it is sent.
 package struct MigrationState: Equatable, Sendable {
-    /// How far etcd's log went when this member promised something.
+    /// The outline of the local etcd log at the time of this member's promises.
     package var outline = EtcdLogOutline()
-    /// The newest ballot that this member knows; of an older one it takes nothing.
+    /// The newest ballot that this member has joined; requests from older ballots are rejected.
     var ballot: UInt64 = 0
-    /// Whom it voted for in that ballot; 0 for nobody.
+    /// The member that this one voted for in `ballot`; 0 for none.
     var vote: UInt64 = 0
-    /// The pages it holds, whole and durable.
+    /// The complete, durable image that this member holds, if any.
     package var image: MigrationImage?
-    /// The ballot in which it took these.
+    /// The ballot in which `image` was accepted.
     var imageBallot: UInt64 = 0
-    /// Who votes as the log has it that they were made of; empty if this member's names the same.
+    /// The voters in the log from which `image` was built; empty if the local log has the same voters.
     var imageVoters: [UInt64] = []
-    /// The pages that the cluster runs on; empty until that is known.
+    /// The digest of the image on which the cluster runs; empty until the migration is complete.
     package var finalDigest = ""
-    /// What those pages were made of, or else the pages that it holds; nil if an earlier release has not recorded it.
+    /// The source of the final image, or else of `image`; nil if an earlier release did not record it.
     var source: MigrationSource?
 
-    /// The same, or this member's own log: the pages have at least what that had committed.
+    /// `source`, or else the end of the local log, all of whose committed entries the image contains.
     var knownSource: MigrationSource { source ?? MigrationSource(outline) }
 
     /// Identifies the migration among several of the same etcd cluster; 0 until it is complete.
     var migration: UInt64 { UInt64(finalDigest.suffix(16), radix: 16) ?? 0 }
 
-    /// Whether the asker has entries that etcd committed, or a restored database, that the pages lack.
+    /// Whether the sender has committed etcd entries, or a restored database, that the image lacks.
     package func lacksEntries(of request: MigrationRequest) -> Bool {
         let restored = request.outline.restoredRevision
         return knownSource.lacksEntries(of: request.outline)
@@ -111,12 +110,12 @@ package struct MigrationState: Equatable, Sendable {
 
     private static let firstLine = "martlet takeover 1"
 
-    /// Nothing is promised yet.
+    /// Creates the initial state, without votes or an image.
     package init(_ outline: EtcdLogOutline) {
         self.outline = outline
     }
 
-    /// Reads the file's text; nil if it is not of this form.
+    /// Parses the file's text; nil if it is malformed.
     package init?(text: String) {
         let lines = text.split(separator: "\n").map { $0.split(separator: " ") }
         guard lines.first?.joined(separator: " ") == Self.firstLine else { return nil }
@@ -155,7 +154,6 @@ package struct MigrationState: Equatable, Sendable {
         return true
     }
 
-    /// The file's text.
     package var text: String {
         var log: [UInt8] = []
         let bytes = outline.encoded() + OutlineSuffix(source: source).encoded()

@@ -1,38 +1,37 @@
 // MigrationVote.swift: elects the etcd member whose data the cluster migrates, so that no acknowledged write is lost.
 // Belongs here: one member's state machine, without clock, disk or network. Never here: sending and receiving
-// (MigrationSession.swift), the pages (MigrationFiles.swift).
-// Source: Raft §5.2 to §5.4, with a log that ends with etcd's last entry, and one more entry to commit: the pages
-// of a new store.
+// (MigrationSession.swift), the image files (MigrationFiles.swift).
+// Source: Raft §5.2 to §5.4, with ballots as terms, a log that ends with etcd's last entry, and one more entry to
+// commit: the image, which is the database of the new store.
 //
-//   canvassing --a majority would vote--> standing --it voted--> elected --it holds the pages--> founded
+//   preCandidate --majority pre-votes---> candidate --majority-> elected --majority holds image--> complete
 //       ^  ^                                |                      |                           ^
-//       |  +------------nobody won----------+    a newer ballot    |                           |
+//       |  +-------------timeout------------+    a newer ballot    |                           |
 //       +----------------------------------------------------------+                           |
-//       +--the elected one is silent-- following --it says so, or a member that runs does------+
+//       +-----------timeout----------- following --any member reports completion---------------+
 //
-// 1. A member votes once a ballot, and for nobody whose log ends before its own: so whoever is elected has every entry
-//    that etcd's members had committed. An etcd that still runs can commit nothing without a majority.
-// 2. Pages that were taken count as more than any log, by the ballot they were taken in; whoever is elected with
-//    pages goes on with these. So if a majority ever held some, no others are founded on.
-// 3. Pages bring the members that they were made with, as an entry of a log brings those before it: who holds some asks
-//    for the votes of these, not of whom its own log names. Two majorities of members that are several changes apart
-//    need not have anybody in common.
-// 4. What a member says rests on what it has written down: the caller saves `state` before any word leaves.
-// 5. Whose votes count is what the log of the candidate says, not that of the voter (Raft, dissertation, 4.1). So a
-//    member also answers one that was added while it was away, and its log does not name (`isContinued`).
-// 6. Rule 2 holds only while etcd commits nothing more. After a rollback it does, so a member accepts no pages that
-//    lack an entry which it knows to be committed (`MigrationSource`).
+// 1. A member votes once per ballot, and never for a candidate whose log is behind its own, so the winner has every
+//    entry that etcd committed. etcd members that still run cannot commit without a majority.
+// 2. An accepted image outranks any log, and images are ranked by ballot. A winner that holds an image keeps it.
+//    So once a majority has held an image, the cluster cannot start from a different one.
+// 3. An image carries the membership with which it was built. A member that holds an image needs the votes of those
+//    members rather than of those in its own log: majorities several membership changes apart need not overlap.
+// 4. The caller persists `state` before it sends any message.
+// 5. The candidate's log, not the voter's, determines whose votes count (Raft, dissertation, 4.1). So a member also
+//    responds to a peer that was added while it was offline and is missing from its log (`isContinued`).
+// 6. Rule 2 holds only while etcd commits nothing more. After a rollback it does, so a member accepts no image that
+//    lacks an entry which it knows to be committed (`MigrationSource`).
 
 package import Etcd
 internal import Raft
 
 /// One member's state in the election that migrates an etcd cluster.
 package struct MigrationVote: Sendable {
-    /// What the caller has to do, and to report.
+    /// Work that the caller must perform and then report as done.
     package enum Action: Equatable, Sendable {
-        /// Make the pages of a new store out of this member's data; `didBuild` follows.
+        /// Build an image from this member's data, then call `didBuild`.
         case build
-        /// Fetch pages from a member; `didFetch` follows.
+        /// Fetch an image from a member, then call `didFetch`.
         case fetch(MigrationImage, from: UInt64)
     }
 
@@ -43,31 +42,31 @@ package struct MigrationVote: Sendable {
         case following(UInt64, until: Tick)
     }
 
-    /// How long an election may take, and the silence of the elected one, at least.
+    /// The minimum time to wait for an election to finish, or for a message from the elected member.
     static let electionTimeoutMilliseconds: UInt64 = 1000
-    /// How long a member insists that one with the same log and a greater id should stand.
+    /// How long a member refuses pre-votes to peers with an equal log and a lower ID, so that the highest ID wins ties.
     private static let tieBreakMilliseconds: UInt64 = 2000
 
     package let identity: Identity
-    /// Who votes, as this member's log has it.
+    /// The voters according to this member's log.
     private let ownVoters: [UInt64]
     private let began: Tick
     private var generator: SeededGenerator
     package private(set) var state: MigrationState
     private var phase = Phase.preCandidate
-    /// Who said yes to what this phase asks for, itself included.
+    /// The members that granted the current phase's request, including this one.
     private var votes: Set<UInt64> = []
-    /// The newest ballot that anybody named.
+    /// The highest ballot seen in any message.
     private var ballotSeen: UInt64 = 0
     private var pendingFetch:
         (image: MigrationImage, from: UInt64, voters: [UInt64], source: MigrationSource?)?
-    /// The last thing that each other member had against this one.
+    /// The latest rejection from each peer.
     package private(set) var rejections: [UInt64: MigrationResponse] = [:]
 
     /// - Parameters:
-    ///   - voters: those of the cluster, as this member's log has it.
-    ///   - state: what was written down, or the member's log alone.
-    ///   - seed: for how long an election is waited for.
+    ///   - voters: the cluster's voters according to this member's log.
+    ///   - state: the persisted state, or an initial state with only the log outline.
+    ///   - seed: randomizes the election timeouts.
     package init(
         identity: Identity, voters: [UInt64], state: MigrationState, seed: UInt64, now: Tick
     ) {
@@ -82,16 +81,13 @@ package struct MigrationVote: Sendable {
 
     private var voters: [UInt64] { state.imageVoters.isEmpty ? ownVoters : state.imageVoters }
 
-    /// How many members it takes to agree.
     package var majority: Int { voters.count / 2 + 1 }
 
-    /// Members that agree with this one in what it does now, itself included.
     package var voteCount: Int { votes.count }
 
-    /// Whether the cluster is founded.
     package var isComplete: Bool { !state.finalDigest.isEmpty }
 
-    /// What is to be done; it stays until it is reported, or something else takes its place.
+    /// The work that the caller must perform; it remains until it is reported as done or superseded.
     package var pendingAction: Action? {
         if phase == .elected, !holdsPages { return .build }
         return pendingFetch.map { .fetch($0.image, from: $0.from) }
@@ -99,9 +95,9 @@ package struct MigrationVote: Sendable {
 
     private var holdsPages: Bool { state.image != nil && state.imageBallot == state.ballot }
 
-    // MARK: asking
+    // MARK: sending requests
 
-    /// What to ask another member now; nil for nothing.
+    /// The request to send to peers now; nil while following another member.
     package mutating func nextRequest(at now: Tick) -> MigrationRequest? {
         checkTimeout(at: now)
         var nextRequest = MigrationRequest()
@@ -128,7 +124,6 @@ package struct MigrationVote: Sendable {
         return nextRequest
     }
 
-    /// Takes an answer to a question of this member.
     package mutating func receive(
         _ response: MigrationResponse, to request: MigrationRequest, at now: Tick
     ) {
@@ -136,7 +131,7 @@ package struct MigrationVote: Sendable {
         guard !isComplete, response.clusterID == identity.clusterID else { return }
         ballotSeen = max(ballotSeen, response.ballot)
         guard response.finalDigest.isEmpty else {
-            // A member that does not know the source of its pages may doubt the very log that they were made of.
+            // A peer that does not know its image's source may report even the log that it was built from as newer.
             let isHeld =
                 response.rejection == .ownPagesOutdated && response.finalDigest == state.image?.digest
             if response.rejection == .none || isHeld { complete(response.finalDigest, response.source) }
@@ -157,7 +152,7 @@ package struct MigrationVote: Sendable {
         advance(at: now)
     }
 
-    /// The pages that `pendingAction` asked for are made, and durable.
+    /// Reports that the image for a `build` action is complete and durable.
     package mutating func didBuild(_ image: MigrationImage, at now: Tick) {
         guard phase == .elected, !holdsPages else { return }
         if state.image != image { state.source = MigrationSource(state.outline) }
@@ -166,7 +161,7 @@ package struct MigrationVote: Sendable {
         advance(at: now)
     }
 
-    /// The pages that `pendingAction` asked for are here, and durable.
+    /// Reports that the image for a `fetch` action is complete and durable.
     package mutating func didFetch(_ image: MigrationImage) {
         guard let pendingFetch, pendingFetch.image == image else { return }
         hold(image, pendingFetch.voters)
@@ -180,7 +175,7 @@ package struct MigrationVote: Sendable {
         state.imageVoters = voters == ownVoters ? [] : voters
     }
 
-    /// Whether a member's word counts; learners do as they are asked, and have no vote.
+    /// Whether a member's response counts toward the majority; learners follow requests but have no vote.
     private func isCounted(_ member: UInt64) -> Bool {
         #if SIMULATION
             if ServerBug.takeoverCountsLearners.isPlanted { return true }
@@ -188,19 +183,19 @@ package struct MigrationVote: Sendable {
         return voters.contains(member)
     }
 
-    // MARK: answering
+    // MARK: handling requests
 
-    /// Whether an asker that this member's log does not name may have been added after the end of that log.
+    /// Whether a sender that is missing from this member's log may have been added after that log ends.
     ///
-    /// That is safe. Nobody is elected by it who would lose something: the asker needs a majority of those that its own
-    /// log names, and if it lacks a change of the members, one of that majority has the change, and refuses. And nobody
-    /// gets in from outside: the asker has to have what is committed here, which is the data of this cluster.
+    /// Responding to it is safe. The sender needs a majority of the voters in its own log, and if it lacks a membership
+    /// change, one of that majority has the change and refuses. An outsider is excluded because the sender must prove
+    /// that it has the entries that are committed here.
     package func isContinued(by request: MigrationRequest) -> Bool {
         request.clusterID == identity.clusterID && request.from != identity.memberID
             && state.outline.isContinued(by: request.outline)
     }
 
-    /// What to say to another member; `state` has to be durable before it leaves.
+    /// Handles a peer's request; `state` must be durable before the response is sent.
     package mutating func respond(to request: MigrationRequest, at now: Tick) -> MigrationResponse {
         var respond = MigrationResponse()
         respond.clusterID = identity.clusterID
@@ -225,7 +220,7 @@ package struct MigrationVote: Sendable {
         return respond
     }
 
-    /// Whether the asker would go on with pages that lack what this member knows to be committed.
+    /// Whether the sender's image lacks entries that this member knows to be committed.
     private func hasOutdatedPages(_ request: MigrationRequest) -> Bool {
         guard request.imageBallot > 0 || request.kind == .complete else { return false }
         if let image = state.image, request.image?.digest == image.digest { return false }
@@ -233,7 +228,7 @@ package struct MigrationVote: Sendable {
             of: state.outline)
     }
 
-    /// Why the asker's data is not of this member's past.
+    /// The reason why the sender's data does not share this member's history; nil if it does.
     private func historyMismatch(
         of request: MigrationRequest
     ) -> (MigrationResponse.Rejection, index: UInt64)? {
@@ -248,7 +243,7 @@ package struct MigrationVote: Sendable {
         }
     }
 
-    /// Does what is asked; says why if it does not.
+    /// Handles a request; returns the reason for rejecting it, or nil if it is granted.
     private mutating func handle(
         _ request: MigrationRequest, at now: Tick
     ) -> MigrationResponse.Rejection? {
@@ -289,7 +284,7 @@ package struct MigrationVote: Sendable {
         return nil
     }
 
-    /// Whether the pages are held; if not, they are wanted from now on.
+    /// Handles `hold`; returns nil if this member has the image, and otherwise schedules a fetch if possible.
     private mutating func follow(
         _ request: MigrationRequest, at now: Tick
     ) -> MigrationResponse.Rejection? {
@@ -315,9 +310,8 @@ package struct MigrationVote: Sendable {
         phase = .following(member, until: now.advanced(milliseconds: randomizedTimeout()))
     }
 
-    // MARK: turns
+    // MARK: phase transitions
 
-    /// Gives up what took too long.
     private mutating func checkTimeout(at now: Tick) {
         switch phase {
         case .candidate(let end) where end < now, .following(_, until: let end) where end < now:
@@ -333,7 +327,7 @@ package struct MigrationVote: Sendable {
         advance(at: now)
     }
 
-    /// Goes on where a majority agrees.
+    /// Moves to the next phase if a majority has granted the current request.
     private mutating func advance(at now: Tick) {
         guard !isComplete, voters.contains(identity.memberID), votes.count >= majority else {
             return
@@ -347,7 +341,7 @@ package struct MigrationVote: Sendable {
             advance(at: now)
         case .candidate:
             phase = .elected
-            // Perhaps a majority has held them before: there must be no others.
+            // Keep an image that this member holds: a majority may have accepted it already (rule 2).
             if let image = pagesToKeep { didBuild(image, at: now) } else { votes = [] }
         case .elected: if let image = state.image, holdsPages { complete(image.digest, nil) }
         case .following: return
@@ -371,9 +365,9 @@ package struct MigrationVote: Sendable {
         Self.electionTimeoutMilliseconds + generator.next() % Self.electionTimeoutMilliseconds
     }
 
-    // MARK: who has more
+    // MARK: ranking candidates
 
-    /// What a member can found with: pages of some ballot, or a log that ends somewhere.
+    /// How up to date a member is: first by its image's ballot, then by the last entry of its log.
     private struct Rank: Comparable {
         let ballot: UInt64
         let term: UInt64
@@ -384,7 +378,6 @@ package struct MigrationVote: Sendable {
         }
     }
 
-    /// Whether a candidate has what this member has.
     private func isUpToDate(_ request: MigrationRequest) -> Bool {
         #if SIMULATION
             if ServerBug.takeoverIgnoresLog.isPlanted { return true }
@@ -406,7 +399,7 @@ package struct MigrationVote: Sendable {
 }
 
 extension MigrationState {
-    /// What a member that runs tells one that comes from etcd after it; nil if its cluster did not come from there.
+    /// A running member's response to a peer that migrates late; nil if this cluster was not migrated from etcd.
     package func respond(to bytes: [UInt8], by identity: Identity) throws(WireError) -> [UInt8]? {
         let request = try MigrationRequest(decoding: bytes)
         guard !finalDigest.isEmpty else { return nil }

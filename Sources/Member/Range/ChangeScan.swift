@@ -1,17 +1,17 @@
-// ChangeScan.swift: counts what each revision did to a range of keys, one page at a time.
+// ChangeScan.swift: counts each revision's changes to a key range, one page of results at a time.
 // Belongs here: the scan and its bounds. Never here: permissions (Services), presentation (Commands/History).
 
 package import Etcd
 package import Storage
 
 extension ChangesResponse {
-    /// Changes that one page looks at: a few milliseconds.
+    /// The maximum number of changes scanned per page, which takes a few milliseconds.
     private static let rowsPerPageMax = 5000
     private static let keyBytesPerPageMax = 1 << 20
-    /// Longer keys are cut.
+    /// Longer keys are truncated in the response.
     private static let prefixBytesMax = 1024
 
-    /// Answers a request from the state that a reader sees; compacted revisions are left out.
+    /// Builds the response from the reader's state, omitting compacted revisions.
     package init(_ request: ChangesRequest, reader: KeyReader) throws(StorageError) {
         self = .empty
         let times = try RevisionTimes(connection: reader.connection)

@@ -1,23 +1,23 @@
-// CountCache.swift: how many keys follow where a page of a list ended.
-// Belongs here: remembering. Never here: counting (Range/RangeCounter.swift).
-// Source: Rules.md R5: each page counts all keys from its start on, so that listing a large prefix
-// by pages is quadratic in etcd; at one revision the next page's count is this one's less its keys. Filters do not
-// change it.
+// CountCache.swift: caches the number of keys that remain after a page of a paginated list.
+// Belongs here: the cache. Never here: counting (Range/RangeCounter.swift).
+// Source: Rules.md R5: each page reports the count of all keys from its start, so paginating a large prefix is
+// quadratic in etcd. At a fixed revision, the next page's count is this page's count minus its keys, whatever the
+// filters.
 
 package import Etcd
 
-/// What an earlier page tells of how many keys a range holds.
+/// A range's key count as derived from an earlier page.
 package struct KnownCount: Equatable {
     /// The number of keys in the range and in `gap`.
     let count: Int64
-    /// The keys between that page and the range, if there may be any.
+    /// The interval between the earlier page and the range's start; nil if it is known to contain no keys.
     var gap: KeyBounds?
 }
 
-/// Counts that a client which lists by pages will ask for next; confined to an event loop.
+/// The counts that paginating clients will need for their next pages; confined to an event loop.
 package struct CountCache {
     private static let entriesMax = 64
-    /// The keys of one entry, which nobody is charged for; pages with longer ones are counted again.
+    /// The maximum key bytes per entry, as no budget covers this memory; pages with longer keys are counted again.
     private static let keyBytesMax = 4 << 10
 
     private struct Entry {
@@ -39,7 +39,7 @@ package struct CountCache {
         let keyBytes =
             continuation.lastKey.count + continuation.nextKey.count + (endKey?.count ?? 0)
         guard keyBytes <= Self.keyBytesMax else { return }
-        // A copy, which does not keep the request in memory.
+        // Copy the key, because a slice would keep the request in memory.
         let end = endKey.map { KeyBounds.End.before(Bytes($0.array)) } ?? end
         let entry = Entry(revision: revision, continuation: continuation, end: end)
         if entries.count < Self.entriesMax {
@@ -50,8 +50,7 @@ package struct CountCache {
         }
     }
 
-    /// What is known of the number of keys in a range at a revision: from the page that ended there, or the last one
-    /// before it.
+    /// A range's count at a revision, derived from the nearest cached page that ends before it; nil if there is none.
     package func count(revision: Int64, bounds: KeyBounds) -> KnownCount? {
         // Such a range is empty, and the gap would reach past its end.
         if case .before(let end) = bounds.end, !(bounds.start < end) { return nil }
@@ -64,7 +63,7 @@ package struct CountCache {
         }
         guard let nearest else { return nil }
         let nextKey = Bytes(nearest.nextKey)
-        // No key lies between the page's last and the next: any start there counts the same.
+        // No key lies between the page's last key and `nextKey`, so any start in that interval has the same count.
         guard nextKey < bounds.start else { return KnownCount(count: nearest.count) }
         return KnownCount(
             count: nearest.count, gap: KeyBounds(start: nextKey, end: .before(bounds.start)))

@@ -1,14 +1,14 @@
-// EncodedParts.swift: the beginning of an answer in parts, as the first reading of its rows encoded it.
-// Belongs here: the order of parts, and how much they hold. Never here: rows, places (RangeOperation.swift).
+// EncodedParts.swift: the leading parts of a large response, encoded during the first pass over its rows.
+// Belongs here: the queue of parts and its memory limit. Never here: reading rows (RangeOperation.swift).
 
 internal import DequeModule
 
-/// What encoded parts of all answers may hold together until they are sent; confined to its thread.
+/// The memory limit for the encoded, unsent parts of all responses; confined to one thread.
 package final class PartsBudget {
     private let bytesMax: Int
     fileprivate(set) var bytes = 0
 
-    /// Room for so many bytes, and one part of each answer.
+    /// Creates a budget of `bytesMax`, which each response may exceed by one part.
     package init(bytesMax: Int) {
         self.bytesMax = bytesMax
     }
@@ -16,16 +16,16 @@ package final class PartsBudget {
     fileprivate var isFull: Bool { bytes >= bytesMax }
 }
 
-/// Parts of one answer that are ready to be sent, before the whole is measured.
+/// The parts of one response that are encoded before its total size is known.
 final class EncodedParts {
-    /// A list of 16,000 keys of 1 kB: one answer does not take the room of all.
+    /// The limit per response (about 16,000 keys of 1 kB), so that one response cannot use the whole budget.
     private static let bytesMax = 16 << 20
 
-    /// Nil where the rest of each answer is read twice.
+    /// If nil, only the first part is kept, and the remaining rows are read twice.
     private let budget: PartsBudget?
     private var parts = Deque<[UInt8]>()
     private(set) var heldBytes = 0
-    /// The bytes of all parts that ever were here.
+    /// The total size of all appended parts, including those already removed.
     private(set) var byteCount = 0
 
     init(in budget: PartsBudget?) {
@@ -38,7 +38,7 @@ final class EncodedParts {
 
     var isEmpty: Bool { parts.isEmpty }
 
-    /// Whether what follows has to be measured.
+    /// Whether the remaining rows must be measured now and encoded later.
     var isFull: Bool { budget?.isFull != false || byteCount >= Self.bytesMax }
 
     func append(_ part: [UInt8]) {
@@ -47,7 +47,6 @@ final class EncodedParts {
         hold(part.count)
     }
 
-    /// Gives the next part away; nil if none is left.
     func popFirst() -> [UInt8]? {
         guard let part = parts.popFirst() else { return nil }
         hold(-part.count)

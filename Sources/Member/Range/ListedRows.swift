@@ -5,20 +5,20 @@
 internal import Etcd
 internal import Storage
 
-/// Collects rows in key order, and then hands out their places in the order that the request asks for.
+/// Collects rows in key order, then yields their revisions, which identify them, in the requested order.
 struct ListedRows {
     private struct Item {
         let revision: PackedRevision
         let sortKey: Int64
         let size: Int32
-        /// Its position in key order, and in `values`.
+        /// The row's position in key order, which is also its index in `values`.
         var ordinal: Int32
     }
 
     private let request: RangeRequest
-    /// The most rows of the response.
+    /// The maximum number of rows in the response.
     var rowsMax: Int
-    /// The most places that are kept of a list in key order.
+    /// The maximum number of revisions kept in memory for a list in key order.
     private let revisionsMax: Int
     private var items: [Item] = []
     private var values: [[UInt8]] = []
@@ -28,13 +28,11 @@ struct ListedRows {
 
     private var revisions: [PackedRevision] = []
     private var position = 0
-    /// The rows that follow `revisions`: their first key, and their number.
-    ///
-    /// They are listed again when their turn comes.
+    /// The first key and the number of the rows that did not fit in `revisions`; they are scanned again when needed.
     private var unlisted: (key: Bytes, count: Int)?
     /// The encoded size of all rows.
     private(set) var byteCount = 0
-    /// Whether the limit has cut rows off.
+    /// Whether the request's limit excluded any rows.
     private(set) var isTruncated = false
 
     init(_ request: RangeRequest, revisionsMax: Int) {
@@ -42,14 +40,13 @@ struct ListedRows {
         rowsMax = request.limit > 0 ? Int(request.limit) : .max
     }
 
-    /// What it takes in memory.
+    /// The memory that this value uses.
     var heldBytes: Int {
         (items.capacity * MemoryLayout<Item>.stride) + revisions.capacity
             * MemoryLayout<PackedRevision>.stride
             + valueBytes + values.count * 64
     }
 
-    /// Adds the row under a cursor.
     mutating func add(_ cursor: RangeCursor) throws(StorageError) {
         let record = cursor.record
         let valueCount = request.keysOnly ? 0 : cursor.valueCount
@@ -113,7 +110,7 @@ struct ListedRows {
         isTruncated = true
     }
 
-    /// All rows are added.
+    /// Sorts the rows and applies the limit; call this after the last `add`.
     mutating func finish() {
         guard !request.isInKeyOrder else { return }
         sortAndCut()
@@ -122,10 +119,9 @@ struct ListedRows {
         (items, values, valueBytes) = ([], [], 0)
     }
 
-    /// Whether rows are left to hand out.
     var hasMore: Bool { position < revisions.count || unlisted != nil }
 
-    /// The place of the next row; nil if the revision is compacted and its keys cannot be listed again.
+    /// The next row's revision; nil if the list's revision was compacted, so that its keys cannot be scanned again.
     mutating func next(
         on reader: KeyReader, at revision: Int64
     ) throws(StorageError) -> PackedRevision? {

@@ -1,5 +1,5 @@
-// RangeCounter.swift: how many keys a range holds, counted in steps.
-// Belongs here: counting, now or at an old revision. Never here: remembering counts (CountCache.swift), using them
+// RangeCounter.swift: counts the keys of a range, in steps.
+// Belongs here: counting at the current or an old revision. Never here: caching counts (CountCache.swift), using them
 // (TotalCounter.swift).
 // Source: Rules.md R5, R6.
 
@@ -7,7 +7,7 @@ package import Etcd
 package import Storage
 
 extension RangeCursor {
-    /// A pass over a request's bounds.
+    /// Creates a cursor over the keys within `bounds`.
     package static func make(
         reader: KeyReader, bounds: KeyBounds, at revision: Int64?, values: ValueNeed
     ) throws(StorageError) -> RangeCursor {
@@ -18,25 +18,23 @@ extension RangeCursor {
 }
 
 extension KeyReader {
-    /// Where a step of a long read pauses that begins now.
+    /// The work budget for a step of a long read that starts now.
     package var stepBound: ReadBudget {
         ReadBudget(
             of: self, work: RangeLimits.workPerStep, pageLoads: RangeLimits.pageLoadsPerStep)
     }
 }
 
-/// Counts the keys of a range.
 final class RangeCounter {
-    /// Rows that are counted in one go: some 25 pages, if keys are not long.
+    /// The rows counted per query: about 25 pages if the keys are short.
     private static let rowsPerCall = 1_000
-    /// The same for long keys, whose pages all have to be read.
+    /// The key bytes counted per query, which limits the pages read for long keys.
     private static let keyBytesPerCall = 4 << 20
 
     private let reader: KeyReader
     private let end: KeyBounds.End
     private var next: Bytes
     private let cursor: RangeCursor?
-    /// Keys counted so far.
     private(set) var count: Int64 = 0
 
     init(reader: KeyReader, bounds: KeyBounds, revision: Int64?) throws(StorageError) {
@@ -51,12 +49,12 @@ final class RangeCounter {
             reader: reader, bounds: bounds, at: revision, values: .none)
     }
 
-    /// Ends the statement between two steps, of which the next has to follow in the same transaction.
+    /// Resets the SQL statement between steps; the next step must run in the same transaction.
     func suspend() {
         cursor?.suspend()
     }
 
-    /// Frees the statement of a count that is given up.
+    /// Releases the SQL statement of an abandoned count.
     func close() {
         cursor?.close()
     }

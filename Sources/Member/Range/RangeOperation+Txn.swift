@@ -5,14 +5,11 @@ package import Etcd
 internal import Storage
 
 extension RangeOperation {
-    /// The answer to a range within a transaction.
+    /// Executes a range within a transaction, and returns the encoded response.
     ///
     /// - Parameters:
-    ///   - view: The transaction's, whose reader it uses.
-    ///   - headerRevision: The revision in its header.
-    ///   - newest: The revision at which the newest state, which is cheaper to read, is the same; nil once the
-    ///     transaction has changed it.
-    ///   - responseBytes: The bytes of the transaction's answer so far.
+    ///   - newest: The revision that equals the newest state, which is cheaper to read; nil once the transaction wrote.
+    ///   - responseBytes: The size of the transaction's response so far.
     package static func inTxn(
         _ request: RangeRequest, in view: TxnView, headerRevision: Int64, newest: Int64?, responseBytes: Int
     ) throws(RequestFailure) -> [UInt8] {

@@ -1,7 +1,7 @@
 // RangeOperation.swift: one Range request, in steps of bounded work.
 // Belongs here: order, limits, filters, counting, encoding. Never here: transactions, threads, sending.
-// Source: Rules.md R1-R14. A list is encoded straight from the rows. What follows the first megabytes is measured
-// first and then sent in parts, so that its size in memory does not grow with its length.
+// Source: Rules.md R1-R14. A list is encoded directly from the rows. Beyond the first megabytes, rows are measured
+// first and then sent in parts, so that memory use does not grow with the length of the list.
 
 package import Etcd
 package import Storage
@@ -13,22 +13,20 @@ package struct RangeContinuation: Sendable {
     let count: Int64
 }
 
-/// A Range request under way on one reader, whose transaction is open until `releasesReader`.
+/// A Range request in progress on one reader, whose transaction stays open until `step` returns a final result.
 ///
-/// A key-ordered, unfiltered list goes straight from the rows into the message (`direct`). All others, and what is
-/// left of such a list once the room for encoded parts is full, first gather the places of their rows (`gathering`),
-/// sort and cut them; the rows are then read by place, which needs no transaction of its own: rows of the history do
-/// not change, they can only be compacted away, which ends the answer with the error for that.
+/// An unfiltered list in key order is encoded directly from the rows (`direct`). Other lists, and the rest of a direct
+/// list once the budget for encoded parts is full, first collect their rows' revisions (`collecting`), then sort them
+/// and apply the limit. The rows are then read by revision, in any transaction: history rows are immutable, and if
+/// compaction removes one, the response fails with the compaction error.
 package final class RangeOperation {
-    /// What a step achieved.
     package enum Progress {
-        /// There is more to do.
         case more
-        /// The answer is complete, in one message.
+        /// The complete response.
         case message([UInt8])
-        /// The answer is measured: it has this many bytes, and `nextPart` gives them.
+        /// The response has been measured; `nextPart` returns its parts.
         case parts(totalBytes: Int)
-        /// The answer, or what has to be held to sort it, is larger than it may be.
+        /// The response, or the memory needed to sort it, exceeds its limit.
         case tooLarge
     }
 
@@ -36,15 +34,15 @@ package final class RangeOperation {
         case direct(RangeCursor)
         case counting(TotalCounter)
         case collecting(RangeCursor)
-        /// Counts what follows the rows that were gathered.
+        /// Counts the keys after the collected rows.
         case countingRest(TotalCounter)
-        /// Reads the rows that were gathered into the message.
+        /// Encodes the collected rows into the response.
         case writing
         case finished
     }
 
     package let request: RangeRequest
-    /// Nil once all rows are gathered: an answer in parts is read by any reader, and must not keep this one open.
+    /// Nil once a response in parts is measured: any reader can read the parts, so this one must not be kept open.
     private var reader: KeyReader?
     private let header: ResponseHeader
     // nil reads the newest state.
@@ -59,9 +57,9 @@ package final class RangeOperation {
     private let heldBytesMax: Int
     /// Whether the caller has memory for a large response now; otherwise rows are only measured.
     package var hasMemory = true
-    /// The first parts of an answer that is sent in parts.
+    /// The leading parts of a response that is sent in parts.
     private let encoded: EncodedParts
-    /// The rows that follow them, in the answer's order.
+    /// The rows that follow `encoded`, in response order.
     private var rows: ListedRows
     private var count: Int64 = 0
 
@@ -70,19 +68,17 @@ package final class RangeOperation {
     package private(set) var continuation: RangeContinuation?
     private var lastKey: [UInt8] = []
     private var nextKey: [UInt8] = []
-    /// What a former page told of the count from the request's key on.
+    /// The number of keys in the range, as derived from an earlier page.
     private let knownCount: KnownCount?
 
-    /// Begins an operation.
-    ///
     /// - Parameters:
     ///   - revision: The main revision to read at, checked by the caller; nil for the newest.
-    ///   - splits: Whether a large answer may be sent in parts.
-    ///   - streams: Whether the answer is a stream of messages, which `nextChunk` gives.
-    ///   - unsplitBytesMax: The greatest answer, if it can't be sent in parts.
-    ///   - heldBytesMax: What may be held to order the rows.
-    ///   - partsBudget: For what is held of an answer in parts until it is sent; the rest is read twice.
-    ///   - knownCount: What the caller knows of the number of keys in the range.
+    ///   - splits: Whether a large response may be sent in parts.
+    ///   - streams: Whether the response is a stream of messages, which `nextChunk` returns.
+    ///   - unsplitBytesMax: The maximum size of a response that cannot be sent in parts.
+    ///   - heldBytesMax: The memory limit for sorting the rows.
+    ///   - partsBudget: Limits the encoded parts that wait to be sent; rows beyond it are read twice.
+    ///   - knownCount: The number of keys in the range, as derived from an earlier page.
     package init(
         request: RangeRequest, reader: KeyReader, revision: Int64?, header: ResponseHeader,
         splits: Bool, streams: Bool = false,
@@ -116,7 +112,7 @@ package final class RangeOperation {
         }
     }
 
-    // Values are needed whole only to sort by them; else their length, to measure the answer.
+    // Full values are needed only to sort by value; otherwise their length suffices to measure the response.
     private var collectedValues: ValueNeed {
         if request.sortTarget == .value { return .full }
         return request.keysOnly ? .none : .length
@@ -141,13 +137,13 @@ package final class RangeOperation {
             remainder: KeyBounds(start: start, end: request.bounds.end), known: knownCount)
     }
 
-    /// The number of keys in the range, where it is known without counting.
+    /// The number of keys in the range; nil unless it is known without counting.
     private var exactCount: Int64? {
         guard let knownCount, knownCount.gap == nil else { return nil }
         return knownCount.count
     }
 
-    /// Does the next bounded piece of work.
+    /// Performs the next bounded step of work.
     package func step() throws(StorageError) -> Progress {
         switch phase {
         case .direct(let cursor): return try stepDirect(cursor)
@@ -167,7 +163,7 @@ package final class RangeOperation {
         }
     }
 
-    /// Ends the statement between two steps, of which the next has to follow in the same transaction.
+    /// Resets the SQL statement between steps; the next step must run in the same transaction.
     package func suspend() {
         switch phase {
         case .direct(let cursor), .collecting(let cursor): cursor.suspend()
@@ -176,7 +172,7 @@ package final class RangeOperation {
         }
     }
 
-    /// Frees the statement of an operation that is given up.
+    /// Releases the SQL statement of an abandoned operation.
     package func close() {
         switch phase {
         case .direct(let cursor), .collecting(let cursor): cursor.close()
@@ -185,10 +181,10 @@ package final class RangeOperation {
         }
     }
 
-    /// Runs to the end; for callers that can't wait, such as transactions.
+    /// Runs to completion, for callers that cannot yield, such as transactions.
     ///
-    /// - Parameter view: The transaction's, which shows life meanwhile. It may refuse to go on through the history, and
-    ///   with gathering rows: there may be far more of them than in the answer, which has a bound.
+    /// - Parameter view: The enclosing transaction, which sends heartbeats between steps. It may abort a read of an old
+    ///   revision or the collection of rows, because both can scan far more rows than the bounded response contains.
     func run(in view: TxnView? = nil) throws(RequestFailure) -> [UInt8] {
         precondition(!splits, "a range that may be split was run in one go")
         while true {
@@ -262,19 +258,19 @@ package final class RangeOperation {
         }
     }
 
-    /// Up to where a direct answer goes on in the same message, or in the same part of it.
+    /// The size at which a directly encoded response starts a new part.
     private var partBytesMax: Int {
         encoded.isEmpty ? singleMessageBytesMax : RangeLimits.partBytes
     }
 
     private var singleMessageBytesMax: Int { min(RangeLimits.singleMessageBytesMax, heldBytesMax) }
 
-    /// Room for a part with the row that fills it, if that is not a long one.
+    /// A writer with capacity for one part, including a last row of up to 4 KiB.
     private static var partWriter: ProtoWriter {
         ProtoWriter(capacity: RangeLimits.partBytes + 4096)
     }
 
-    /// Gathers the rows from the cursor's on.
+    /// Switches from direct encoding to collecting, starting at the cursor's row.
     private func measureRest(_ cursor: RangeCursor) throws(StorageError) -> Progress {
         if writer.count > 0 { encoded.append(writer.take()) }
         seen = emitted
@@ -307,7 +303,7 @@ package final class RangeOperation {
             }
             if let fetchMax, seen == fetchMax {
                 let start = Array(cursor.key)
-                // Before counting: at an old revision both walk the same statement.
+                // Close before counting: at an old revision, the cursor and the counter use the same statement.
                 cursor.close()
                 if let exactCount {
                     count = exactCount
@@ -352,10 +348,10 @@ package final class RangeOperation {
         return .message(writer.take())
     }
 
-    /// The next part of an answer that is sent in parts; empty after the last.
+    /// The next part of a response that is sent in parts; empty after the last.
     ///
-    /// - Parameter reader: any reader inside a transaction; it need not be the one of `step`.
-    /// - Returns: nil if the history was compacted away meanwhile.
+    /// - Parameter reader: any reader with an open transaction, not necessarily the one that `step` used.
+    /// - Returns: nil if the rows have been compacted meanwhile.
     package func nextPart(reader: KeyReader) throws(StorageError) -> [UInt8]? {
         if let part = encoded.popFirst() { return part }
         writer = RangeOperation.partWriter
@@ -363,10 +359,10 @@ package final class RangeOperation {
         return writer.take()
     }
 
-    /// The next message of a streamed answer (R15): keys, and in the last one all else.
+    /// The next message of a streamed response (R15); only the last one has the header, `more` and `count`.
     ///
-    /// - Parameter reader: any reader inside a transaction; it need not be the one of `step`.
-    /// - Returns: nil if the history was compacted away meanwhile.
+    /// - Parameter reader: any reader with an open transaction, not necessarily the one that `step` used.
+    /// - Returns: nil if the rows have been compacted meanwhile.
     package func nextChunk(reader: KeyReader) throws(StorageError) -> [UInt8]? {
         var chunk = ProtoWriter()
         let open = chunk.openMessage(1, expectedBytes: RangeLimits.partBytes)
@@ -411,18 +407,16 @@ package final class RangeOperation {
         return found != nil
     }
 
-    /// Whether parts are left.
     package var hasParts: Bool { !encoded.isEmpty || rows.hasMore || !partsHeaderSent }
 
-    /// What it takes in memory beside its encoded parts, which have a budget of their own.
+    /// The operation's memory use without its encoded parts, which have their own budget.
     package var heldBytes: Int { rows.heldBytes }
 
-    /// All that it takes in memory.
+    /// The operation's total memory use.
     package var chargedBytes: Int {
         heldBytes + encoded.heldBytes + writer.bytes.capacity + lastKey.count + nextKey.count
     }
 
-    /// Whether the next part is in memory already.
     package var hasEncodedPart: Bool { !encoded.isEmpty }
 
     static let missingChangeError = StorageError.corrupt(

@@ -6,22 +6,20 @@ internal import Etcd
 package import Storage
 
 extension RangeRequest {
-    /// Whether any of the four revision filters is set.
     package var hasFilters: Bool {
         minModRevision != 0 || maxModRevision != 0 || minCreateRevision != 0
             || maxCreateRevision != 0
     }
 
-    /// Whether keys come in their own order; with a sort order that nobody knows, whatever the target (R12).
+    /// Whether the result is in ascending key order, which includes an unknown sort order with any target (R12).
     package var isInKeyOrder: Bool {
         !sortOrder.isKnown || sortTarget == .key && sortOrder != .descend
     }
 
-    /// Whether keys come in their own order, unfiltered, so that rows can be answered as they are read.
+    /// Whether the result is unfiltered and in key order, so that rows can be encoded as they are read.
     package var isPlain: Bool { isInKeyOrder && !hasFilters }
 
-    /// How many rows are fetched before sorting; nil for all (R10: a filter wants all, and an order other than that in
-    /// which they come).
+    /// The number of rows to fetch before sorting; nil for all, as a filter or an explicit reordering requires (R10).
     var fetchLimit: Int64? {
         guard limit > 0, !hasFilters, sortOrder == .none || isPlain else { return nil }
         return limit == .max ? nil : limit + 1
@@ -37,7 +35,7 @@ extension RangeRequest {
         return true
     }
 
-    /// What a key is sorted by, where that is a number.
+    /// The value by which a key is sorted, for numeric sort targets.
     func sortKey(of record: KeyRecord) -> Int64 {
         switch sortTarget {
         case .version: record.version
@@ -49,7 +47,6 @@ extension RangeRequest {
 }
 
 extension KeyValueView {
-    /// A key as a row of the store shows it.
     @inline(__always)
     package init(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord, _ value: UnsafeRawBufferPointer

@@ -1,23 +1,21 @@
-// TotalCounter.swift: the number of keys in a range of which a page has been read.
-// Belongs here: which keys have to be counted for that. Never here: counting them (RangeCounter.swift), remembering
-// (CountCache.swift).
-// Source: Rules.md R5. Invariant: a client that asks several members for its pages by turns has each of them
-// count each key about once, and not all the rest for every page.
+// TotalCounter.swift: computes a range's total key count after one page of it has been read.
+// Belongs here: choosing which keys to count. Never here: counting (RangeCounter.swift), caching (CountCache.swift).
+// Source: Rules.md R5. Invariant: if a client spreads its page requests over several members, each member counts each
+// key about once, rather than the whole remainder for every page.
 
 internal import Etcd
 internal import Storage
 
-/// Finds out how many keys a range holds, in steps.
 final class TotalCounter {
-    /// Pages of a list that other loops and members may have been asked for between two of this one's.
+    /// The maximum gap to count, in pages that other event loops or members served since the cached page.
     ///
-    /// Beyond, what follows the page is counted after all: the end of the range may be nearer than the earlier page.
+    /// Beyond it the remainder of the range is counted instead, because that may be shorter than the gap.
     private static let pagesBetweenMax: Int64 = 32
 
     private enum Phase {
-        /// Counts the keys between an earlier page and the range; with them it holds `known`.
+        /// Counts the keys between the cached page and the range, to subtract them from `known`.
         case gap(RangeCounter, known: Int64)
-        /// Counts what follows the page.
+        /// Counts the keys after the current page.
         case remainder(RangeCounter)
     }
 
@@ -27,12 +25,10 @@ final class TotalCounter {
     private let remainder: KeyBounds
     private var phase: Phase
 
-    /// Begins to count.
-    ///
     /// - Parameters:
-    ///   - seen: The number of keys in the page.
-    ///   - remainder: The rest of the range.
-    ///   - known: What an earlier page tells.
+    ///   - seen: The number of keys in the current page.
+    ///   - remainder: The part of the range after the current page.
+    ///   - known: The count derived from an earlier page, if any.
     init(
         reader: KeyReader, revision: Int64?, seen: Int64, remainder: KeyBounds, known: KnownCount?
     ) throws(StorageError) {
@@ -71,12 +67,12 @@ final class TotalCounter {
         }
     }
 
-    /// Ends the statement between two steps, of which the next has to follow in the same transaction.
+    /// Resets the SQL statement between steps; the next step must run in the same transaction.
     func suspend() {
         counter.suspend()
     }
 
-    /// Frees the statement of a count that is given up.
+    /// Releases the SQL statement of an abandoned count.
     func close() {
         counter.close()
     }

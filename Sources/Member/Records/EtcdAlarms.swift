@@ -1,14 +1,12 @@
-// EtcdAlarms.swift: the alarms of an etcd cluster in the new store, what ends them there, and which go back to etcd.
-// Belongs here: reading and raising them. Never here: when an alarm is over (Executor+Space.swift).
-// Source: Rules.md M2-M4. In etcd each member raises NOSPACE for itself, and no alarm ends by itself.
+// EtcdAlarms.swift: imports alarms from etcd's database, and selects the alarms to export to it.
+// Belongs here: reading and raising them. Never here: when an alarm is cleared (Executor+Space.swift).
+// Source: Rules.md M2-M4. In etcd each member raises its own NOSPACE alarm, and no alarm clears automatically.
 
 package import Bolt
 internal import Etcd
 package import Storage
 
-/// Takes alarms over.
 package enum EtcdAlarms {
-    /// The alarms that etcd's database has.
     package static func read(_ bolt: BoltDatabase) throws(BoltError) -> [AlarmRow] {
         var rows: [AlarmRow] = []
         guard let cursor = try bolt.bucket("alarm") else { return [] }
@@ -24,9 +22,9 @@ package enum EtcdAlarms {
         return rows
     }
 
-    /// The alarms of a store that etcd is to have: all but those that the store raised for want of space.
+    /// The alarms to export to etcd: all except the NOSPACE alarms that this store raised automatically.
     ///
-    /// These end by themselves here, and in etcd never. If it lacks space as well, it raises its own.
+    /// Martlet clears those automatically, but etcd never would. If etcd lacks space too, it raises its own alarm.
     static func exportable(on connection: Connection) throws(StorageError) -> [AlarmRow] {
         let meta = MetaTable(connection: connection)
         let own = try [meta.value(.quotaAlarm), meta.value(.diskAlarm)]
@@ -35,15 +33,15 @@ package enum EtcdAlarms {
         }
     }
 
-    /// Raises alarms as they were.
     package static func raise(_ rows: [AlarmRow], on connection: Connection) throws(StorageError) {
         let table = AlarmTable(connection: connection)
         for row in rows { try table.raise(row) }
     }
 
-    /// Makes NOSPACE an alarm of the quota, so that it ends once there is room.
+    /// Attributes an imported NOSPACE alarm to the quota, so that it clears once there is free space.
     ///
-    /// A store knows the cause of one member's alarm only. Several refuse no more than one does, so the first stays.
+    /// The store records the cause of only one member's alarm. One alarm has the same effect as several, so only the
+    /// first is kept.
     package static func attributeToQuota(on connection: Connection) throws(StorageError) {
         let table = AlarmTable(connection: connection)
         let raised = try table.all().filter { $0.kind == AlarmType.noSpace.rawValue }

@@ -1,5 +1,5 @@
-// EtcdAuth.swift: users, roles, permissions and whether they are asked, in etcd's buckets and in our tables.
-// Belongs here: both directions. Never here: what a permission allows (Auth/).
+// EtcdAuth.swift: converts users, roles, permissions and the auth switch between etcd's buckets and Martlet's tables.
+// Belongs here: import and export. Never here: what a permission allows (Auth/).
 // Source: etcd auth.proto; etcd's storage/schema/bucket.go. Password hashes are bcrypt's text on both sides.
 
 package import Bolt
@@ -36,7 +36,7 @@ struct EtcdRole: FieldMessage {
     }
 }
 
-/// Everything about auth that a store keeps, logins apart.
+/// All of a store's auth state except logins.
 package struct EtcdAuth: Equatable {
     var isEnabled = false
     var revision: UInt64 = 1
@@ -118,7 +118,7 @@ package struct EtcdAuth: Equatable {
         ]
     }
 
-    // MARK: our tables
+    // MARK: Martlet's tables
 
     init(on connection: Connection) throws(StorageError) {
         guard try AuthTable.exists(on: connection) else { return }
@@ -129,7 +129,7 @@ package struct EtcdAuth: Equatable {
         roles = try table.roles()
     }
 
-    /// Writes all of it; inside the caller's transaction, into tables without any.
+    /// Writes the auth state into empty tables, inside the caller's transaction.
     package func write(on connection: Connection) throws(StorageError) {
         let table = AuthTable(connection: connection)
         for user in users { try table.setUser(user) }
@@ -149,13 +149,12 @@ extension EtcdUser {
         name = Bytes(row.name)
         password = Bytes(row.hash)
         roles = row.roles.map { Bytes($0) }
-        // As etcd has it: present on every user that was added with options.
+        // etcd stores this field for every user that was added with options.
         options = .with { $0.noPassword = row.hasNoPassword }
     }
 }
 
 extension WirePermission {
-    /// A stored permission as etcd has it.
     package init(_ row: AuthPermissionRow) {
         self = .with {
             $0.kind = Int32(truncatingIfNeeded: row.kind.rawValue)

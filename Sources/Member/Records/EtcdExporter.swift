@@ -1,7 +1,7 @@
-// EtcdExporter.swift: the tables of a store become a database file that etcd restores, in steps.
-// Belongs here: what goes where, how far a step goes. Never here: pages (Bolt/), where the bytes go (ExportCommand,
-// SnapshotOperation).
-// Source: etcd's storage/schema/bucket.go; etcdutl takes members and Raft's numbers from its own flags.
+// EtcdExporter.swift: exports a store, in steps, as a database file that etcd can restore.
+// Belongs here: mapping tables to buckets, step sizes. Never here: bbolt pages (Bolt/), the output's destination
+// (ExportCommand, SnapshotOperation).
+// Source: etcd's storage/schema/bucket.go; etcdutl derives the members and the Raft state from its own flags.
 
 internal import Bolt
 internal import Etcd
@@ -9,42 +9,42 @@ package import Storage
 
 /// One export, from a connection on which every step sees the same state; confined to its thread.
 ///
-/// All tables are read twice: the head of the file says how long it is. Memory does not grow with the store, but for
-/// users and roles, which every member has in memory anyway.
+/// All tables are read twice, because the file's header contains its length. Memory use is independent of the store's
+/// size, except for users and roles, which every member keeps in memory anyway.
 package final class EtcdExporter {
-    /// What a pass is at.
+    /// The section of the file that the current pass is working on.
     private enum Part {
         case history, leases, rest, end
     }
 
-    /// Enough for a step to take a few milliseconds.
+    /// Limits a step to a few milliseconds.
     private static let changesPerStep = 5_000
     private static let leasesPerStep = 5_000
-    /// Output that a step adds, and one change more.
+    /// The output per step, which the last change may exceed.
     private static let bytesPerStep = 128 << 10
 
     private let reader: KeyReader
     private let writer = BoltWriter()
     private var part = Part.history
     private var tree: BoltTreeWriter?
-    /// The pass over the history: of lengths first, then of everything.
+    /// The history cursors: `sizes` for the measuring pass, `changes` for the writing pass.
     private var sizes: ChangeSizes?
     private var changes: ChangeCursor?
     private var leases: LeaseCursor?
     private var record = ProtoWriter(capacity: 4096)
     private var revisionKey: [UInt8] = []
     private var lastRevision: Int64 = 1
-    /// How many changes the current pass has behind it; at the end, how many there are.
+    /// The number of changes that the current pass has processed; the total once the export is finished.
     package private(set) var changeCount = 0
 
     package init(_ connection: Connection) {
         reader = KeyReader(connection: connection)
     }
 
-    /// The length of the file; nil until all was measured.
+    /// The length of the file; nil until the measuring pass is finished.
     package var byteCount: UInt64? { writer.byteCount }
 
-    /// Moves what is written to the end of `output`.
+    /// Moves the bytes produced so far to the end of `output`.
     package func takeOutput(into output: inout [UInt8]) {
         output.append(contentsOf: writer.output)
         writer.output.removeAll(keepingCapacity: true)
@@ -69,7 +69,7 @@ package final class EtcdExporter {
         return part != .end
     }
 
-    /// Ends the statements between two steps, of which the next has to follow in the same transaction.
+    /// Resets the SQL statements between steps; the next step must run in the same transaction.
     package func suspend() {
         sizes?.suspend()
         changes?.suspend()
@@ -149,7 +149,7 @@ package final class EtcdExporter {
 
     private func endHistory(_ tree: BoltTreeWriter) throws(StorageError) {
         let current = try reader.currentRevision()
-        // As etcdutl raises a revision: a record without content at the new one.
+        // Preserve the current revision with an empty record, as etcdutl does when it bumps a revision.
         if current > lastRevision { add(EtcdRevision(main: current), [], to: tree) }
         tree.finish()
         self.tree = nil
@@ -174,7 +174,7 @@ package final class EtcdExporter {
         self.leases = leases
         let rows = try leases.next(limit: Self.leasesPerStep)
         for row in rows {
-            // There 0 stands for all of its time.
+            // In etcd, a remaining time of 0 means the full TTL.
             let lease = EtcdLease(
                 id: row.id, ttl: row.timeToLive,
                 remaining: row.remaining < row.timeToLive ? max(row.remaining, 1) : 0)
@@ -200,10 +200,10 @@ package final class EtcdExporter {
         write("meta", try metaEntries(connection))
     }
 
-    /// What etcd 3.5 takes and later releases raise by themselves.
+    /// A version that etcd 3.5 accepts and that later releases upgrade automatically.
     private static let clusterVersion = "3.5.0"
 
-    // Without "storageVersion": where it is 3.6 or more, etcd 3.4 refuses the file.
+    // Omits "storageVersion", because etcd 3.4 refuses a file in which it is 3.6 or higher.
     private func metaEntries(
         _ connection: Connection
     ) throws(StorageError) -> [([UInt8], [UInt8])] {
@@ -213,7 +213,7 @@ package final class EtcdExporter {
         guard let compacted = try compactor.compacted() else { return entries }
         let revision = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), revision))
-        // Without this etcd removes, when it starts, what a running compaction had left.
+        // If this key is missing, etcd resumes the pending compaction at startup.
         if try !compactor.isPending() { entries.append((Array("finishedCompactRev".utf8), revision)) }
         return entries
     }

@@ -1,12 +1,11 @@
-// EtcdLogOutline.swift: which entries an etcd member's log has, by index and term, without what is in them.
-// Belongs here: comparing two logs. Never here: reading one (EtcdLog.swift), who may lead (Migration/).
-// Source: Raft §5.3: logs that have an entry of the same index and term are alike up to it.
+// EtcdLogOutline.swift: summarizes an etcd member's log by indexes, terms and sampled checksums, without payloads.
+// Belongs here: comparing two logs. Never here: reading a log (EtcdLog.swift), the election (Migration/).
+// Source: Raft §5.3: logs that have an entry with the same index and term are identical up to that entry.
 
 internal import Etcd
 
-/// The extent of a log.
 package struct EtcdLogOutline: FieldMessage, Hashable {
-    /// An entry with which a term begins.
+    /// The first entry of a term.
     struct Span: FieldMessage, Hashable {
         var index: UInt64 = 0
         var term: UInt64 = 0
@@ -19,17 +18,16 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         }
     }
 
-    /// What two logs have to do with each other.
     package enum Relation: Equatable, Sendable {
-        /// One goes on where the other ends, but for what was not committed.
+        /// One log is a prefix of the other, apart from uncommitted entries.
         case common
-        /// Both know an entry to be committed, but not the same one.
+        /// The logs have different committed entries at this index.
         case diverged(at: UInt64)
-        /// One begins behind the end of the other: they may be of one cluster, and nothing shows it.
+        /// The logs do not overlap, so nothing shows whether they belong to the same cluster.
         case disjoint
     }
 
-    /// What an entry holds, in short: clusters that began alike have entries of the same indexes and terms.
+    /// An entry's checksum, needed because identically bootstrapped clusters can have the same indexes and terms.
     struct Sample: FieldMessage, Hashable {
         var index: UInt64 = 0
         var checksum: UInt64 = 0
@@ -42,31 +40,31 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         }
     }
 
-    /// The last entry; 0 for none.
+    /// The index of the last entry; 0 for an empty log.
     package private(set) var last: UInt64 = 0
-    /// How far the member knows that entries are committed.
+    /// The member's commit index.
     package var committed: UInt64 = 0
-    /// By ascending index; the first is the first entry known.
+    /// In ascending index order, starting at the first known entry.
     private(set) var spans: [Span] = []
-    /// Of the newest entries, and of some of the others, by ascending index.
+    /// Checksums of the newest entries and of some older ones, in ascending index order.
     private(set) var samples: [Sample] = []
     /// The revision of a restored database that no leader has written to yet; otherwise 0.
     ///
-    /// A restore leaves the same first entries as the bootstrap of the old cluster did. By its log alone, the restored
-    /// member would look like one of the old cluster that lags.
+    /// A restore writes the same first entries as the old cluster's bootstrap did, so by its log alone the restored
+    /// member would look like a lagging member of the old cluster.
     package var restoredRevision: UInt64 = 0
 
     static var empty: Self { Self() }
 
-    /// Beyond this many terms the oldest are forgotten: the log then counts as beginning later.
+    /// The maximum number of terms kept; dropping the oldest makes the log appear to start later.
     private static let spansMax = 4096
-    /// So many of the newest entries have a sample each.
+    /// The number of newest entries that are all sampled.
     private static let newestMax: UInt64 = 1024
-    /// So do this many of the first, which tell apart clusters with the same ids however short one of the logs is.
+    /// The number of initial entries that are all sampled, to distinguish clusters with equal IDs even by short logs.
     private static let firstMax: UInt64 = 64
-    /// Of the others those have one whose index is a multiple of this.
+    /// Other entries are sampled if their index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024
-    /// With the spans far below what one frame takes.
+    /// Keeps the samples and spans together well below the frame size limit.
     private static let samplesMax = 8192
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
@@ -77,21 +75,21 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         try fields.field(5, &restoredRevision)
     }
 
-    /// The first entry known; 0 for none.
+    /// The index of the first known entry; 0 for an empty log.
     var first: UInt64 { spans.first?.index ?? 0 }
 
     /// The term of the last entry; 0 for none.
     package var lastTerm: UInt64 { spans.last?.term ?? 0 }
 
-    /// Notes the next entry, or another one in the place of those from its index on.
+    /// Appends an entry, first truncating any entries at or after its index.
     ///
-    /// - Parameter checksum: of what it holds; nil if that says nothing.
+    /// - Parameter checksum: of the entry's contents; nil if the contents would not identify the cluster.
     package mutating func append(index: UInt64, term: UInt64, checksum: UInt32?) {
         if index <= last {
             spans.removeAll { $0.index >= index }
             while let sample = samples.last, sample.index >= index { samples.removeLast() }
         }
-        // What does not follow on the one before, as behind a snapshot, begins the log anew.
+        // After a gap, such as one that a snapshot leaves, the outline starts over.
         if index > last + 1 { (spans, samples) = ([], []) }
         last = index
         if let checksum { samples.append(Sample(index: index, checksum: UInt64(checksum))) }
@@ -101,13 +99,13 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         spans.append(Span(index: index, term: term))
     }
 
-    /// Lets go of most samples of old entries.
+    /// Drops most samples of old entries.
     private mutating func thinOut() {
         let kept = samples.prefix { $0.index <= Self.firstMax }
         var rest = samples.dropFirst(kept.count).filter {
             $0.index + Self.newestMax > last || $0.index % Self.sampleDistance == 0
         }
-        // A log of millions of entries: the oldest say least.
+        // With millions of entries even the sparse samples are too many; the oldest are the least useful.
         if rest.count > Self.samplesMax / 2 { rest.removeFirst(Self.samplesMax / 4) }
         samples = Array(kept) + rest
     }
@@ -118,12 +116,12 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         return spans.last { $0.index <= index }?.term
     }
 
-    /// Whether nothing was written between the two.
+    /// Whether both logs end with the same index and term.
     package func hasSameEnd(_ other: EtcdLogOutline) -> Bool {
         (last, lastTerm) == (other.last, other.lastTerm)
     }
 
-    /// Compares what both have.
+    /// Compares the range of entries that both logs cover.
     package func relation(to other: EtcdLogOutline) -> Relation {
         guard restoredRevision == other.restoredRevision else {
             return .diverged(at: min(last, other.last))
@@ -133,7 +131,8 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         guard start > 0, start <= end else { return .disjoint }
         var agreed = min(committed, other.committed, end)
         if agreed < start {
-            // Nothing that both know to be committed, but entries of one index and term are alike, and all before them.
+            // No commonly committed entry: find the last entry with equal index and term, up to which the logs must
+            // match.
             guard term(of: start) == other.term(of: start) else { return .disjoint }
             agreed = end
             while let (own, their) = spans(at: agreed, in: other), own.term != their.term {
@@ -147,9 +146,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         return .diverged(at: own.index)
     }
 
-    /// Whether another log has all that is known to be committed here, and shows it.
+    /// Whether `other` provably contains every entry that is committed in this log.
     ///
-    /// Terms can be guessed; the checksum of an entry is known to those alone who have the entry.
+    /// Terms can be guessed, but only a member that has an entry knows its checksum.
     package func isContinued(by other: EtcdLogOutline) -> Bool {
         guard restoredRevision == other.restoredRevision,
             let term = term(of: committed), term == other.term(of: committed),
@@ -158,7 +157,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         return own == their
     }
 
-    /// With which entries the terms of an index began here and in another log.
+    /// The spans that contain `index` in this log and in `other`.
     private func spans(at index: UInt64, in other: EtcdLogOutline) -> (Span, Span)? {
         guard let own = spans.last(where: { $0.index <= index }),
             let their = other.spans.last(where: { $0.index <= index })
@@ -166,7 +165,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         return (own, their)
     }
 
-    /// What both have of the newest entry up to an index that both have a sample of.
+    /// Both logs' samples for the newest entry at or before `index` that both have sampled.
     private func newestSamples(
         with other: EtcdLogOutline, through index: UInt64
     ) -> (Sample, Sample)? {

@@ -1,6 +1,6 @@
-// EtcdRecords.swift: what etcd keeps in its buckets, as messages.
-// Belongs here: fields and their numbers. Never here: where records lie (EtcdStore), what becomes of them.
-// Source: etcd lease.proto and rpc.proto; etcd's storage/schema/bucket.go. Keys are Wire's (WireKeyValue).
+// EtcdRecords.swift: the record formats of etcd's buckets.
+// Belongs here: fields and their numbers. Never here: finding records (EtcdStore), importing them.
+// Source: etcd lease.proto and rpc.proto; etcd's storage/schema/bucket.go. Key-value records use `WireKeyValue`.
 
 package import Bolt
 package import Etcd
@@ -34,8 +34,7 @@ struct EtcdAlarm: FieldMessage {
     }
 }
 
-/// The place of a change as etcd's bucket `key` has it: 8 bytes main, "_", 8 bytes sub, big endian, and "t" of
-/// a tombstone.
+/// A key of etcd's bucket `key`: 8 bytes main revision, "_", 8 bytes sub revision (big-endian), "t" if a tombstone.
 package struct EtcdRevision: Equatable {
     static let bytesCount = 17
     static let tombstoneMark = UInt8(ascii: "t")
@@ -50,7 +49,7 @@ package struct EtcdRevision: Equatable {
         self.isTombstone = isTombstone
     }
 
-    /// Reads a key of the bucket; nil if it is none.
+    /// Parses a key of the bucket; nil if it is malformed.
     package init?(_ key: UnsafeRawBufferPointer) {
         guard key.count == Self.bytesCount || key.count == Self.bytesCount + 1,
             key[8] == UInt8(ascii: "_")
@@ -78,12 +77,12 @@ package struct EtcdRevision: Equatable {
     }
 }
 
-/// Big-endian numbers in values of the buckets `meta` and `auth`, which count from 0.
+/// The big-endian unsigned counters in etcd's buckets `meta` and `auth`.
 package enum EtcdNumber {
-    /// Far above what is ever counted, and far below where counting on would overflow.
+    /// Far above any real counter value, and far enough below overflow to keep incrementing.
     private static let max: UInt64 = 1 << 62
 
-    /// Reads one; nil if it is none.
+    /// Parses a counter; nil if it is malformed or above `max`.
     package static func read(_ bytes: UnsafeRawBufferPointer) -> UInt64? {
         guard bytes.count == 8 else { return nil }
         let number = UInt64(bigEndian: bytes.loadUnaligned(as: UInt64.self))

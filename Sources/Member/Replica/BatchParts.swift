@@ -1,4 +1,4 @@
-// BatchParts.swift: a batch that is too large for one log entry takes several, and counts only with the last.
+// BatchParts.swift: a batch that is too large for one log entry spans several, and takes effect only with the last.
 // Belongs here: which entries are applied, and when. Never here: splitting (PageStore+Write.swift).
 // Source: Replication.md, "Large batches". The parts are proposed together, so they are consecutive and of one term. If
 // their leader fails, a prefix of them may be committed; the next term's first entry then voids it on every member.
@@ -7,9 +7,9 @@ internal import Etcd
 package import Raft
 internal import Storage
 
-/// Takes the entries of a log in order, and holds back the parts of a batch until it is whole.
+/// Consumes log entries in order, and buffers the parts of a batch until the batch is complete.
 struct BatchParts {
-    /// The parts of a batch whose last entry has not come.
+    /// The parts of a batch whose last entry has not arrived yet.
     private(set) var held: [Entry] = []
 
     /// The entries to apply now, ending with `entry`; none if the batch continues.
@@ -27,7 +27,7 @@ struct BatchParts {
 }
 
 extension Entry {
-    /// Whether it is a part of a batch, and not the last.
+    /// Whether the entry is a part of a split batch other than the last.
     package var isContinued: Bool {
         #if SIMULATION
             if ServerBug.partPublished.isPlanted { return false }

@@ -1,26 +1,27 @@
-// BatchesInFlight.swift: batches without a commit, and the answers that leave with theirs.
-// Belongs here: which answers may leave, and whether another batch may begin. Never here: what a batch does
+// BatchesInFlight.swift: uncommitted batches, and the responses that wait for their commit.
+// Belongs here: which responses may be sent, and whether another batch may start. Never here: executing a batch
 // (Replica+Batch.swift), publishing it (Replica+Apply.swift).
-// Source: Architecture.md, "Invariants", 3. Invariant: answers come out only with their batch, the oldest first.
+// Source: Architecture.md, "Invariants", 3. Invariant: responses are released only with their batch, oldest first.
 //
-//   add --> in flight --(its commit)----------------------------> takeCommitted --> answers
-//              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> answers, or retries
+//   add --> in flight --(its commit)----------------------------> takeCommitted --> responses
+//              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> responses, or retries
 
 internal import Raft
 internal import Storage
 
 /// A batch that waits for its commit.
 struct ProposedBatch {
-    /// An answer that leaves with the commit.
+    /// A response that is sent when the batch commits.
     struct Response {
         let origin: RequestOrigin
         let content: Content
-        /// Whether its request must not be executed again.
+        /// If true, the request must not be executed again.
         var mayHaveChangedState = false
 
         enum Content {
             case outcome(RequestOutcome)
-            /// A keep-alive of this lease succeeded; said as it leaves, for the client counts from then on.
+            /// A successful keepalive of this lease; encoded when it is sent, because the client counts the TTL from
+            /// then.
             case renewed(Int64)
         }
 
@@ -41,76 +42,72 @@ struct ProposedBatch {
 
     let index: UInt64
     let term: UInt64
-    /// The entry's size.
+    /// The size of the batch's log entries.
     let byteCount: Int
     fileprivate(set) var responses: [Response]
-    /// Nil if no loop wanted them when the batch was executed, or if they were too many.
+    /// Nil if no event loop was subscribed when the batch was executed, or if there were too many events.
     let events: [ChangeEvent]?
     let header: StateHeader
     let changesMembers: Bool
-    /// Counted once it is published.
+    /// Added to the statistics when the batch is published.
     var operations = KeyOperations()
-    /// Told once it is published.
+    /// The lease expiries to report when the batch is published.
     var expiries: [LeaseExpiry] = []
-    /// Their time begins once it is published.
+    /// The IDs of granted leases, whose TTL starts when the batch is published.
     var grants: [Int64] = []
-    /// Requests in it of this member's own clients.
+    /// The number of requests from this member's own clients.
     var callCount = 0
-    /// Bytes of the pages that it changes.
+    /// The size of the pages that the batch changes.
     var pageBytes = 0
-    /// Bytes of its responses.
     var responseBytes = 0
 }
 
-/// The batches whose fate is open.
+/// The proposed batches whose outcome is not yet known.
 struct BatchesInFlight {
-    /// Of this leadership, oldest first.
+    /// The batches of the current leadership term, oldest first.
     private var batches: [ProposedBatch] = []
-    /// Of a leadership that ended, whose fate the log will show; oldest first.
+    /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
-    /// When the last batch was begun.
     private(set) var lastBegun = Tick(milliseconds: 0)
 
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }
-    /// The first and the last entry that waits for its commit here.
+    /// The log indexes of the first and the last batch in flight.
     var indexes: ClosedRange<UInt64>? {
         guard let first = batches.first, let last = batches.last else { return nil }
         return first.index...last.index
     }
-    /// Bytes of the entries.
     var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
-    /// Bytes of the pages that they change, which a follower needs when it applies them.
+    /// The size of the changed pages, which is the memory that a follower needs to apply the batches.
     var pageBytes: Int { batches.reduce(0) { $0 + $1.pageBytes } }
     var responseBytes: Int { batches.reduce(0) { $0 + $1.responseBytes } }
 
-    /// Requests in them of this member's own clients.
+    /// The number of requests from this member's own clients.
     var callCount: Int { batches.reduce(0) { $0 + $1.callCount } }
-    /// How many answers wait for each.
+    /// The number of waiting responses per batch.
     var responseCounts: [Int] { batches.map(\.responses.count) }
 
-    // MARK: room for another
+    // MARK: the batch window
 
-    /// Whether those that wait for their commit leave room for another batch.
+    /// Whether the limit on uncommitted batches allows another batch.
     ///
-    /// - Parameter isSoleVoter: this member's own disk is all that they wait for.
+    /// - Parameter isSoleVoter: whether commits depend only on this member's disk.
     func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
         if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
         return count < ReplicaLimits.batchesInFlightMax || nextWindow.map { $0 <= now } ?? false
     }
 
-    /// When there is room for another, where others vote and none of these is committed before; nil for never.
+    /// When a multi-voter cluster may start an extra batch even if none commits first; nil at the hard limit.
     var nextWindow: Tick? {
         guard count < ReplicaLimits.batchesInFlightHighLatencyMax else { return nil }
         return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
     }
 
-    /// A batch is begun, whatever comes of it.
+    /// Records the start of a batch, whether or not it is proposed later.
     mutating func begin(now: Tick) { lastBegun = now }
 
-    // MARK: answers
+    // MARK: responses
 
-    /// Adds a batch whose entry was proposed.
     mutating func add(_ batch: ProposedBatch) {
         precondition(
             batches.last.map { $0.index < batch.index } ?? true,
@@ -119,7 +116,7 @@ struct BatchesInFlight {
         batches[count - 1].responseBytes = batch.responses.reduce(0) { $0 + $1.byteCount }
     }
 
-    /// Has answers leave with the first batch that reaches an entry; false if none here does.
+    /// Attaches responses to the first batch at or after `index`; returns false if there is none.
     mutating func hold(_ responses: [ProposedBatch.Response], until index: UInt64) -> Bool {
         guard let position = batches.firstIndex(where: { $0.index >= index }) else { return false }
         batches[position].responses += responses
@@ -127,17 +124,15 @@ struct BatchesInFlight {
         return true
     }
 
-    /// Takes the oldest batch if its entry is committed.
-    ///
-    /// - Parameter index: what is committed.
+    /// Removes and returns the oldest batch if it is at or before the commit index `index`.
     mutating func takeCommitted(through index: UInt64) -> ProposedBatch? {
         guard let first = batches.first, first.index <= index else { return nil }
         return batches.removeFirst()
     }
 
-    // MARK: a leadership that ended
+    // MARK: after losing leadership
 
-    /// Another member leads, or nobody: the log will show what becomes of these.
+    /// Turns all batches in flight into orphans when this member stops leading.
     mutating func orphan() {
         orphans += batches
         batches = []
@@ -145,9 +140,9 @@ struct BatchesInFlight {
 
     var hasOrphans: Bool { !orphans.isEmpty }
 
-    /// Takes the orphans that are committed, or never will be, once `last` is; oldest first.
+    /// Removes and returns, oldest first, the orphans whose outcome is final once `last` is committed.
     ///
-    /// No entry of an earlier term can follow `last`.
+    /// That includes all orphans of earlier terms, because no entry of an earlier term can follow `last`.
     mutating func takeOrphans(decidedBy last: EntryID) -> [ProposedBatch] {
         let isDecided = { (batch: ProposedBatch) in
             batch.index <= last.index.rawValue || batch.term < last.term.rawValue
@@ -156,14 +151,14 @@ struct BatchesInFlight {
         return orphans.filter(isDecided)
     }
 
-    /// Takes the answers of all, which will not come.
+    /// Drops all batches and orphans, and returns their pending responses so that the caller can fail them.
     mutating func takeResponses() -> [ProposedBatch.Response] {
         defer { (orphans, batches) = ([], []) }
         return (orphans + batches).flatMap(\.responses)
     }
 
     #if SIMULATION
-        /// Takes the answers of the newest batch before its commit, for `ServerBug.answeredBeforeCommit`.
+        /// Takes the responses of the newest batch before its commit, for `ServerBug.answeredBeforeCommit`.
         mutating func takeNewestResponses() -> [ProposedBatch.Response] {
             let position = batches.count - 1
             defer { batches[position].responses = [] }

@@ -1,18 +1,18 @@
 // ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
-// Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor), the
-// alarm (BackgroundWork). Event loops and members learn the result from `SharedStatus`, batches when they begin.
+// Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor),
+// the alarm (BackgroundWork). Other threads read the result from `SharedStatus`; a batch gets it at its start.
 // Source: Operations.md, "Disk full".
 
 internal import Raft
 internal import Storage
 
-/// The room on this disk, and what the other members say of theirs.
+/// The free space on the local disk, and the disk status that the other members report.
 struct ClusterDiskSpace {
     private let own: MemberID
     private var space: DiskSpaceMonitor
-    /// Other members whose disks are full, as far as they said so.
+    /// The peers that have reported a full disk.
     private var fullMembers: [MemberID] = []
-    /// Whether what grows the store is refused for want of space, here or on too many other members.
+    /// Whether writes that grow the store are refused, because the local disk or too many peers' disks are full.
     private(set) var isFull = false
     /// Whether voters that have space can commit entries without the others.
     private(set) var canCommit = true
@@ -21,38 +21,37 @@ struct ClusterDiskSpace {
         (self.own, self.space) = (own, space)
     }
 
-    /// Whether this disk is full.
     var isLocalDiskFull: Bool { space.isFull }
-    /// Whether the log waits for space: it tries again when this disk is looked at.
+    /// Whether the log is waiting for space; it retries at the next `check`.
     var isLogFull: Bool { space.isLogFull }
 
-    /// Looks at this disk if it is time.
+    /// Measures the local disk if a check is due.
     mutating func check(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
         try space.check(now: now, pages: pages, log: log)
     }
 
-    /// This disk's free space, as other members are told.
+    /// The local free space that is announced to peers.
     var spareBytes: UInt64? { space.spareBytes }
 
-    /// Whether there is space for a batch; one that fits into an entry may use the log's reserve.
+    /// Whether there is space for a batch; a batch that fits in one entry may use the log's reserve.
     ///
-    /// A larger one that stopped halfway for lack of space would block the smaller deletions that could free some.
+    /// A larger batch that ran out of space halfway would block the smaller deletions that could free some.
     ///
-    /// - Parameter hasQuorum: whether a quorum has so many bytes free.
+    /// - Parameter hasQuorum: whether a quorum has the given number of bytes free.
     func hasSpaceForBatch(
         of byteCount: Int, entryBytesMax: Int, hasQuorum: (UInt64) -> Bool
     ) throws(StorageError) -> Bool {
         guard byteCount > entryBytesMax else { return true }
-        // The log, and the pages that the next checkpoint adds.
+        // The factor of 4 covers the log and the pages that the next checkpoint adds.
         let needed = UInt64(4 * byteCount) + DiskSpaceMonitor.reserveBytes
         let free = try space.freeBytes()
         return !isFull && free >= needed && hasQuorum(needed)
     }
 
-    /// The log has found no space since the last look.
+    /// Records that the log has run out of space since the last `check`.
     mutating func noteLogFull() { space.noteLogFull() }
 
-    /// Notes what a member says of its disk.
+    /// Records the disk status that a peer reported.
     mutating func note(_ member: MemberID, isFull: Bool) {
         guard isFull != fullMembers.contains(member) else { return }
         if isFull {
@@ -62,7 +61,6 @@ struct ClusterDiskSpace {
         }
     }
 
-    /// Whether a member's disk is full.
     func isFull(_ member: MemberID) -> Bool {
         member == own ? space.isFull : fullMembers.contains(member)
     }
@@ -73,13 +71,13 @@ struct ClusterDiskSpace {
             || fullMembers.contains { full in members.contains { $0.id == full.rawValue } }
     }
 
-    /// Decides whether what grows the store is refused; true if that is news.
+    /// Recomputes `isFull` and `canCommit`; returns whether `isFull` changed.
     ///
-    /// Also for the disks of others: entries that no quorum has room for would be committed no more, and then
-    /// deletions, which make room, would not be either.
+    /// Peers' disks count too: an entry that no quorum can store would never commit, and would block the deletions that
+    /// free space.
     ///
-    /// - Parameter isUnresponsive: who has been silent for long. That matters only once the disk of a voter is full: then such
-    ///   a one does not make up for it.
+    /// - Parameter isUnresponsive: whether a member has long been unresponsive. Once any voter's disk is full, such
+    ///   members do not count toward the quorum that has space.
     mutating func decide(by voters: [MemberID], isUnresponsive: (MemberID) -> Bool) -> Bool {
         canCommit = true
         if voters.contains(where: { isFull($0) }) {

@@ -1,17 +1,16 @@
-// CompactionMark.swift: up to where the history is gone.
-// Belongs here: that it never comes back. Never here: removing it (Compactor), the pace (BackgroundWork.swift).
+// CompactionMark.swift: the revision up to which history is compacted.
+// Belongs here: keeping it monotonic. Never here: deleting history (Compactor), pacing (BackgroundWork.swift).
 // Source: Rules.md C1, C2.
 
 /// The compacted revision on the tip.
 struct CompactionMark {
-    /// -1 on a store never compacted (C2).
+    /// -1 if the store was never compacted (C2).
     private(set) var revision: Int64
-    /// Whether a compaction began since `takeNew`.
+    /// Whether a compaction has started since the last call of `takeNew`.
     private(set) var isNew = false
 
     init(_ revision: Int64?) { self.revision = revision ?? -1 }
 
-    /// A compaction begins, ahead of the former.
     mutating func begin(at revision: Int64) {
         precondition(
             revision > self.revision, "compacting at \(revision) goes back from \(self.revision)")
@@ -19,7 +18,6 @@ struct CompactionMark {
         isNew = true
     }
 
-    /// Whether a compaction began since this was asked last.
     mutating func takeNew() -> Bool {
         defer { isNew = false }
         return isNew

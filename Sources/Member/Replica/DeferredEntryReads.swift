@@ -4,27 +4,24 @@
 
 internal import Raft
 
-/// Reads for members that lag, one request a member at most.
+/// Pending log reads for lagging members, at most one per member.
 struct DeferredEntryReads {
-    /// Those that wait, for their turn or for the log's disk.
+    /// Requests that wait for a later turn, or for their entries to reach the disk.
     private var requests: [EntriesRequest] = []
-    /// How many of them waited before this turn.
+    /// The number of requests that were already waiting when this turn started.
     private var carriedOverCount = 0
-    /// Whether something was read in this turn: then all others wait for the next.
+    /// Whether this turn has done its one read, so that other requests must wait.
     private(set) var hasLoaded = false
 
     var isEmpty: Bool { requests.isEmpty }
 
-    /// Lets a request wait.
     mutating func wait(_ request: EntriesRequest) { requests.append(request) }
 
-    /// Something was read.
     mutating func noteLoaded() { hasLoaded = true }
 
-    /// A turn begins.
     mutating func beginTurn() { (hasLoaded, carriedOverCount) = (false, requests.count) }
 
-    /// Takes the next request that waited before this turn; nil once something was read.
+    /// Takes the next request carried over from an earlier turn; nil once this turn has done its read.
     mutating func takeNext() -> EntriesRequest? {
         guard !hasLoaded, carriedOverCount > 0 else { return nil }
         carriedOverCount -= 1

@@ -1,13 +1,11 @@
-// EarliestDeadline.swift: the first of several times, some of which may never come.
-// Belongs here: the comparison. Never here: whose times they are.
-// Source: the replica asks for it after every turn; an array of them would be made and thrown away each time.
+// EarliestDeadline.swift: the minimum of several optional deadlines.
+// Belongs here: the comparison. Never here: the sources of the deadlines.
+// Source: the replica computes this after every turn, and an array would cost an allocation each time.
 
-/// The first of the times that were added.
 struct EarliestDeadline {
-    /// Nil for never.
+    /// The earliest deadline added so far; nil if there is none.
     private(set) var tick: Tick?
 
-    /// Adds a time; nil never comes.
     mutating func add(_ other: Tick?) {
         guard let other else { return }
         tick = min(tick ?? other, other)

@@ -4,19 +4,19 @@
 
 internal import Raft
 
-/// What a member has only while it follows.
+/// State that exists only while the member is a follower.
 struct FollowerState {
-    /// The size of the leader's entries that there was no room for; 0 once there was.
+    /// The size of the entries last refused for lack of memory or disk space; 0 once entries are accepted.
     private var refusedBytes = 0
-    /// The last entry known to be committed, by what the leader sent then.
+    /// The highest commit index that the leader sent with entries or a snapshot offer.
     private var committed = LogIndex.zero
     /// A batch that exceeds this member's memory budget.
     var oversized: OversizedBatch?
 
-    /// A leader sends entries: the room that they need, which counts as refused until `noteAccepted`.
+    /// Returns the capacity that an append needs, and treats it as refused until `noteAccepted`.
     ///
-    /// Without entries it asks what became of those before it. While there is no room for them it gets no answer: the
-    /// leader would send them all again.
+    /// An empty append is a probe, and needs the capacity of the entries last refused. It gets no response until that
+    /// is available, because the leader would resend all those entries.
     mutating func bytesNeeded(for entries: [Entry], commit: LogIndex) -> Int {
         let bytes = entries.isEmpty ? refusedBytes : Self.byteCount(of: entries)
         guard bytes > 0 else { return 0 }
@@ -34,20 +34,16 @@ struct FollowerState {
         return true
     }
 
-    /// The room that entries need.
     static func byteCount(of entries: [Entry]) -> Int { entries.reduce(0) { $0 + $1.byteCount } }
 
-    /// There was room.
     mutating func noteAccepted() { refusedBytes = 0 }
 
-    /// The leader's log has no longer what this member lacks: it fetches a snapshot, if its disk has room for that.
+    /// Records that this member needs a snapshot, which counts as refused if the disk is too full to fetch it.
     mutating func noteSnapshotOffer(reaching index: LogIndex, isDiskFull: Bool) {
         refusedBytes = isDiskFull ? max(1, refusedBytes) : 0
         committed = max(committed, index)
     }
 
-    /// Whether it lacks what is committed, for there was no room.
-    ///
-    /// - Parameter applied: how far this member is.
+    /// Whether this member lacks committed entries because it had no capacity to accept them.
     func lacksEntries(applied: UInt64) -> Bool { refusedBytes > 0 && committed.rawValue > applied }
 }

@@ -1,12 +1,12 @@
-// Leadership.swift: what a member has only while it leads.
+// Leadership.swift: state that exists only while the member leads.
 // Belongs here: that state. Never here: batches (Replica+Batch.swift), who leads (Raft).
 
 internal import Raft
 internal import Storage
 
-/// The tip of a leader: the writer's connection with what runs on it.
+/// The leader's SQLite write connection, with its transaction statements and executor.
 ///
-/// One per term of leadership: a connection is never used again after pages changed beneath it.
+/// Each leadership term gets a new one: a connection is never reused after pages have changed beneath it.
 struct Tip {
     let connection: Connection
     let begin: Statement
@@ -21,20 +21,18 @@ struct Tip {
     }
 }
 
-/// What a member has only while it leads.
 struct Leadership {
-    /// Where the entry that opened the term stands: all before it is of others.
+    /// The index of this term's first entry; all earlier entries are from previous terms.
     let termStart: LogIndex
     let since: Tick
-    /// The writer and what runs on it; nil where a damaged page is in its way.
+    /// Nil if a corrupt page prevented opening the tip.
     var tip: Tip?
-    /// So many requests at the front of the backlog are carried out one by one: together they were too large.
+    /// The number of requests at the front of the backlog to execute one per batch, as they were too large together.
     private(set) var isolatedCount = 0
-    /// Changes of the members that wait for the one before them.
+    /// Membership changes that wait for the previous change to commit.
     private(set) var postponed: [ReplicaRequest] = []
-    /// When a reader began to keep so much memory that no batch is begun; nil if none does.
+    /// Since when a reader has pinned so much memory that no batch can start; nil if none does.
     private(set) var blockedByReaderSince: Tick?
-    /// Entries that other members lack and that could not be read yet.
     var deferredReads = DeferredEntryReads()
     var fences = Fences()
 
@@ -42,25 +40,23 @@ struct Leadership {
         (self.termStart, self.since) = (termStart, since)
     }
 
-    /// Has the next requests carried out one by one.
+    /// Makes the next `count` requests execute one per batch.
     mutating func isolate(_ count: Int) { isolatedCount = max(isolatedCount, count) }
 
-    /// Requests were taken from the front of the backlog.
+    /// Records that `count` requests were taken from the front of the backlog.
     mutating func noteTaken(_ count: Int) { isolatedCount -= min(isolatedCount, count) }
 
-    /// Has a change of the members wait until the one before it is committed; false if too many do.
+    /// Queues a membership change until the previous one commits; returns false if the queue is full.
     mutating func postpone(_ change: ReplicaRequest) -> Bool {
         guard postponed.count < ReplicaLimits.postponedRequestsMax else { return false }
         postponed.append(change)
         return true
     }
 
-    /// Takes the oldest change of the members that waits.
     mutating func takePostponed() -> ReplicaRequest? {
         postponed.isEmpty ? nil : postponed.removeFirst()
     }
 
-    /// Notes whether a reader keeps too much memory now.
     mutating func note(isBlockedByReader: Bool, now: Tick) {
         blockedByReaderSince = isBlockedByReader ? blockedByReaderSince ?? now : nil
     }

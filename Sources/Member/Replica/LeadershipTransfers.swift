@@ -4,62 +4,60 @@
 
 internal import Raft
 
-/// The handover under way, and those before it.
+/// The leadership transfer in progress, and the targets of earlier ones.
 struct LeadershipTransfers {
-    /// Who may wait for one at once.
+    /// The maximum number of requests that may wait for a transfer.
     private static let callersMax = 100
 
-    /// Who waits, and which member each wants to lead.
+    /// A waiting request, and the member that it wants as leader.
     typealias Caller = (origin: RequestOrigin, target: UInt64)
 
     private var current: (began: Tick, callers: [Caller])?
-    /// Whom this member handed leadership to of its own accord, the latest last.
+    /// The targets of transfers that this member initiated, most recent last.
     private var successors: [MemberID] = []
-    /// When a leader looks next whether another one had better lead.
+    /// When the leader next checks whether it should transfer leadership.
     private var nextCheck = Tick(milliseconds: 0)
 
     var isInProgress: Bool { current != nil }
 
-    /// One begins.
     mutating func begin(now: Tick, for callers: [Caller]) { current = (now, callers) }
 
-    /// Lets a caller wait for the one that is under way; false if too many do.
+    /// Adds a caller to the transfer in progress; returns false if there is no transfer or too many callers.
     mutating func join(_ caller: Caller) -> Bool {
         guard let count = current?.callers.count, count < Self.callersMax else { return false }
         current?.callers.append(caller)
         return true
     }
 
-    /// The one under way is over; who waited for it.
+    /// Finishes the transfer in progress, and returns the callers that waited for it.
     mutating func end() -> [Caller] {
         defer { current = nil }
         return current?.callers ?? []
     }
 
-    /// Whether the one under way must have come to nothing.
     func isOverdue(now: Tick, timeout: UInt64) -> Bool {
         current.map { now.since($0.began) > timeout } ?? false
     }
 
-    /// Whether it is time to look for reasons; then the next time is after a pause, in milliseconds.
+    /// Whether it is time to consider a transfer; if so, schedules the next check `pause` milliseconds later.
     mutating func isDue(now: Tick, pause: UInt64) -> Bool {
         guard now >= nextCheck else { return false }
         nextCheck = now.advanced(milliseconds: pause)
         return true
     }
 
-    /// Whom to prefer among members that are as good: the lowest turn.
+    /// A tie-breaker among equally suitable targets; the lowest rank is preferred.
     ///
-    /// Who had leadership from this member before comes last: it gave it back, and may be no better off.
+    /// Previous targets rank last: they have lost leadership again, and may be no healthier than this member.
     func rank(of member: MemberID) -> Int { successors.firstIndex(of: member) ?? -1 }
 
-    /// Leadership goes to a member, of this one's own accord.
+    /// Records the target of a transfer that this member initiated.
     mutating func note(successor: MemberID) {
         successors.removeAll { $0 == successor }
         successors.append(successor)
     }
 
-    /// Forgets those that can't lead any more.
+    /// Forgets previous targets that are no longer voters.
     mutating func forget(allBut voters: [MemberID]) {
         successors.removeAll { !voters.contains($0) }
     }

@@ -8,17 +8,17 @@ internal import Raft
 /// Committed entries that a member acknowledged and no longer has.
 struct LostEntries: Equatable, Sendable {
     let member: MemberID
-    /// The last of them.
+    /// The last of the lost entries.
     let through: EntryID
 }
 
-/// What members have acknowledged to this one, and what this one was told that it has lost.
+/// Tracks peers' acknowledgements on a leader, and any loss of entries that a leader reported to this member.
 struct LogRegression {
     /// The newest acknowledged entry of each member, among those that this member created as a leader.
     private var acknowledged: [(member: MemberID, entry: EntryID)] = []
     /// The members that have yet to get lost entries back.
     private(set) var lost: [LostEntries] = []
-    /// This member acknowledged committed entries through here, whatever its log has now.
+    /// The last committed entry that this member is known to have acknowledged, even if its log no longer has it.
     private var floor = EntryID.zero
 
     // MARK: the leader
@@ -67,7 +67,7 @@ struct LogRegression {
         lost.removeAll { !members.contains($0.member) }
     }
 
-    // MARK: the member itself
+    // MARK: the member that lost entries
 
     /// Takes a leader's report of this member's loss; true if it is new, and the log still lacks the entries.
     mutating func learn(lostThrough entry: EntryID, ownLast: EntryID) -> Bool {
@@ -76,9 +76,9 @@ struct LogRegression {
         return !ownLast.isAtLeastAsUpToDate(as: entry)
     }
 
-    /// Whether a message may reach the core: no candidate wins with this member's help while it lacks the lost entries.
+    /// Whether Raft may process a message; this member must not help elect a candidate that lacks the lost entries.
     ///
-    /// That is what the member would decide if it still had them.
+    /// The member would make the same decision if it still had the entries.
     func allows(_ body: Message.Body, ownLast: EntryID) -> Bool {
         #if SIMULATION
             if PeerBug.lostEntriesVote.isPlanted { return true }

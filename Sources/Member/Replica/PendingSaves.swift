@@ -1,23 +1,21 @@
-// PendingSaves.swift: what the log was asked to save and has not, and the messages that wait for that.
-// Belongs here: their order, and whether this disk is behind those of others. Never here: asking the log
-// (Replica+Effects.swift).
+// PendingSaves.swift: log writes that are not yet durable, and the messages that wait for them.
+// Belongs here: their order, and detecting a slow local disk. Never here: writing (Replica+Effects.swift).
 // Source: Architecture.md, "Invariants", 2: a vote, a term or an acknowledgement leaves only after it is on disk.
 
 internal import Raft
 internal import Storage
 
-/// The log's saves under way; oldest first.
+/// The log writes in progress, oldest first.
 struct PendingSaves {
-    /// A save that the log was asked for.
     struct Save {
         let ticket: LogTicket
         let number: SaveNumber
-        /// The size of its entries.
+        /// The size of the saved entries.
         let byteCount: Int
-        /// The end of the log with them.
+        /// The log's last index after this save.
         let last: LogIndex
         fileprivate(set) var requestedAt: Tick
-        /// When this leader first saw that others can do without it: enough of them had all that on their disks.
+        /// When this leader first saw that the other members had persisted these entries on a quorum without it.
         fileprivate var persistedByOthersAt: Tick?
 
         init(ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, requestedAt: Tick) {
@@ -26,31 +24,27 @@ struct PendingSaves {
         }
     }
 
-    /// Bytes of entries at which no more may be added.
+    /// The size of unsaved entries at which no more may be added.
     var bytesMax = ReplicaLimits.bytesInFlightMax
     private var saves: [Save] = []
-    /// Messages that wait for a save.
     private var held: [(number: SaveNumber, messages: [Message])] = []
 
     var isEmpty: Bool { saves.isEmpty }
-    /// Whether any message waits.
     var holdsMessages: Bool { !held.isEmpty }
-    /// Bytes of entries.
     var byteCount: Int { saves.reduce(0) { $0 + $1.byteCount } }
-    /// Whether so much waits that nothing may be added: others may commit without this disk, and go on.
+    /// Whether unsaved entries have reached their limit, which can happen because a quorum commits without this disk.
     var isFull: Bool { byteCount >= bytesMax }
-    /// When the log was asked for the oldest one, and for the newest.
     var oldestRequestedAt: Tick? { saves.first?.requestedAt }
     var newestRequestedAt: Tick? { saves.last?.requestedAt }
 
     mutating func add(_ save: Save) { saves.append(save) }
 
-    /// Has messages wait for a save, which may be over: then the next one lets them go.
+    /// Holds messages until a save is durable; if it already is, the next completed save releases them.
     mutating func hold(_ messages: [Message], until number: SaveNumber) {
         held.append((number, messages))
     }
 
-    /// The log has saved everything up to a ticket: the number of the last save with it; nil if there is none.
+    /// Removes the saves that are durable through `ticket`; returns the number of the last, or nil if there is none.
     mutating func finish(through ticket: LogTicket) -> SaveNumber? {
         var count = 0
         while count < saves.count, saves[count].ticket <= ticket { count += 1 }
@@ -59,22 +53,22 @@ struct PendingSaves {
         return saves[count - 1].number
     }
 
-    /// Takes the oldest messages that waited for no later save.
+    /// Takes the oldest group of held messages if it waits for save `number` or an earlier one.
     mutating func takeMessages(through number: SaveNumber) -> [Message]? {
         guard let first = held.first, first.number <= number else { return nil }
         return held.removeFirst().messages
     }
 
-    /// A turn was long: the disk is not to blame for the time before it was asked.
+    /// Moves the request time of a long turn's saves to its end, so that the turn does not count as disk latency.
     mutating func compensateForStall(from began: Tick, to now: Tick) {
         for index in saves.indices where saves[index].requestedAt == began { saves[index].requestedAt = now }
     }
 
-    /// Whether this disk has long not finished what others have on theirs.
+    /// Whether the local disk is much slower than the other members' disks at persisting the oldest save.
     ///
     /// - Parameters:
-    ///   - tolerance: how much longer it may take than theirs did, in milliseconds.
-    ///   - isHeldByOthers: whether enough others have all entries up to one on their disks.
+    ///   - tolerance: the extra milliseconds allowed beyond twice the time that the other members took.
+    ///   - isHeldByOthers: whether enough other members have persisted all entries through an index.
     mutating func areBehind(
         now: Tick, tolerance: UInt64, isHeldByOthers: (LogIndex) -> Bool
     ) -> Bool {

@@ -5,50 +5,51 @@
 internal import Raft
 internal import Storage
 
-/// The members as published, and the connections with them.
+/// The published member table, and the state of the connections to the peers.
 struct PublishedMembers {
-    /// The connections for messages between this member and another; there is one at least.
+    /// The Raft message connections to one peer; exists only while at least one is open.
     private struct Contact {
         let member: UInt64
-        /// Each of the two makes one; one that hangs may outlive its successor for a while.
+        /// The number of open connections; each side dials one, and a hung connection may briefly outlive its
+        /// replacement.
         var connections: Int
-        /// When the first was made, or the last one broke.
+        /// When the first connection opened, or when one last broke.
         var since: Tick
-        /// The newest format that it accepts; nil until it says so after a change of its connections.
+        /// The newest format that the peer accepts; nil until it reports that after a connection opens or breaks.
         var format: StoreFormat?
     }
 
-    /// This member's id, and how it has to stand in the table.
+    /// This member's ID; `own` is the row that the table should have for it.
     private let id: UInt64
     private let own: MemberRow
-    /// The members as published; meaningless where they are not known.
+    /// The published members; valid only while `isKnown`.
     private(set) var rows: [MemberRow] = []
     private(set) var isKnown = false
-    /// How many there are to be.
+    /// The desired cluster size.
     private(set) var declared = DeclaredMembers.anyNumber
-    /// The table has another name or other URLs of this member.
+    /// Whether the table has an outdated name or outdated URLs for this member.
     private var isOwnRowStale = false
-    /// This member's name and URLs are on their way into the table.
+    /// Whether a request to publish this member's name and URLs is in flight.
     private var isPublishing = false
-    /// This member is none any more, and has been told so.
+    /// Whether `update` has already reported this member's removal.
     private var isRemoved = false
-    /// Whoever leads: the next leader may be this member.
+    /// Tracked on followers too, because this member may become the leader.
     private var contacts: [Contact] = []
-    /// The members that were told of because their cluster was begun anew.
+    /// The peers that have already been reported as belonging to another cluster incarnation.
     private var otherIncarnationMembers: [MemberID] = []
-    /// What a learner must have to become a voter.
+    /// The index that a learner must reach to be promoted, and when it was sampled.
     private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
 
     init(of id: UInt64, publishing own: MemberRow) {
         (self.id, self.own) = (id, own)
     }
 
-    // MARK: the table
+    // MARK: the member table
 
-    /// Who is to vote, and who to leave, where members organise themselves.
+    /// The promotions and removals that automatic membership calls for.
     var desiredMembership: DesiredMembership { DesiredMembership(members: rows, declared: declared) }
 
-    /// Takes the table as it is published now; true if this member is found to be removed, once.
+    /// Stores the newly published table; returns true the first time that it shows this member as removed.
     mutating func update(
         _ rows: [MemberRow], removed: [UInt64], declared: DeclaredMembers
     ) -> Bool {
@@ -60,28 +61,27 @@ struct PublishedMembers {
         return true
     }
 
-    /// Whether a newer table gives this member other peer URLs than the present one.
+    /// Whether `newer` changes this member's peer URLs.
     func hasMoved(in newer: [MemberRow]) -> Bool {
         guard let before = rows.first(where: { $0.id == id }) else { return false }
         return newer.contains { $0.id == id && $0.peerURLs != before.peerURLs }
     }
 
-    /// The table can't be read.
+    /// Marks the table as unreadable.
     mutating func invalidate() { isKnown = false }
 
-    /// Whether this member has to be written down anew; then it is on its way until `endPublishing`.
+    /// Returns true if this member's row needs publishing, and marks that as in flight until `endPublishing`.
     mutating func beginPublishing() -> Bool {
         guard isKnown, isOwnRowStale, !isPublishing else { return false }
         isPublishing = true
         return true
     }
 
-    /// What came of that is known; if nothing did it is tried again.
+    /// Finishes the attempt to publish; it is repeated if the row is still stale.
     mutating func endPublishing() { isPublishing = false }
 
-    // MARK: the others
+    // MARK: peers
 
-    /// A connection with a member stands.
     mutating func connected(_ member: UInt64, now: Tick) {
         if let index = contacts.firstIndex(where: { $0.member == member }) {
             contacts[index].connections += 1
@@ -91,7 +91,6 @@ struct PublishedMembers {
         }
     }
 
-    /// A connection with a member broke.
     mutating func disconnected(_ member: UInt64, now: Tick) {
         guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[index].connections -= 1
@@ -100,7 +99,7 @@ struct PublishedMembers {
         if contacts[index].connections == 0 { contacts.remove(at: index) }
     }
 
-    /// Notes the newest format that a member accepts.
+    /// Records the newest format that a member accepts.
     mutating func note(_ format: StoreFormat, of member: UInt64) {
         guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[index].format = format
@@ -111,25 +110,22 @@ struct PublishedMembers {
         contacts.first { $0.member == member }?.format
     }
 
-    /// How a member is connected.
-    ///
-    /// - Parameter isResponsive: whether it answers this leader.
     func contact(with member: UInt64, isResponsive: Bool, now: Tick) -> ClusterView.Contact {
         guard let contact = contacts.first(where: { $0.member == member }) else { return .none }
         guard isResponsive else { return .unresponsive }
         return now.since(contact.since) >= ClusterView.steadyMilliseconds ? .steady : .recent
     }
 
-    /// Notes a member whose data has another beginning; true the first time.
+    /// Records a peer from another cluster incarnation; returns true the first time.
     mutating func note(otherIncarnation member: MemberID) -> Bool {
         guard !otherIncarnationMembers.contains(member) else { return false }
         otherIncarnationMembers.append(member)
         return true
     }
 
-    /// What a learner must have to become a voter: committed a while ago, for nobody has the newest.
+    /// The index that a learner must reach to be promoted: a recent commit index, as the newest is a moving target.
     ///
-    /// - Parameter age: how old it is at most, in milliseconds.
+    /// - Parameter age: how long a sampled commit index stays in use, in milliseconds.
     mutating func promotionMark(commit: LogIndex, now: Tick, age: UInt64) -> LogIndex {
         if now.since(promotionMark.taken) >= age { promotionMark = (commit, now) }
         return promotionMark.index

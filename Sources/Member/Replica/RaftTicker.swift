@@ -1,30 +1,26 @@
-// RaftTicker.swift: when the ticks of the consensus core are due, by the time that the replica is told.
+// RaftTicker.swift: schedules Raft's ticks from the time that is passed to the replica.
 // Belongs here: counting them. Never here: what a tick does (Raft), when the replica wakes (Replica+Wake.swift).
 
-/// The core's ticks.
 struct RaftTicker {
     private let milliseconds: UInt64
     private let lateMilliseconds: UInt64
-    /// When the next one is due.
+    /// When the next tick is due.
     private var next = Tick(milliseconds: 0)
 
     /// - Parameters:
-    ///   - milliseconds: from one to the next.
-    ///   - lateMilliseconds: a pause of the process is longer than this.
+    ///   - milliseconds: the tick interval.
+    ///   - lateMilliseconds: a longer delay means that the process was paused.
     init(milliseconds: UInt64, lateMilliseconds: UInt64) {
         (self.milliseconds, self.lateMilliseconds) = (milliseconds, lateMilliseconds)
     }
 
-    /// The first is due now.
     mutating func start(now: Tick) { next = now }
 
-    /// Whether one is due.
     func areDue(now: Tick) -> Bool { next <= now }
 
-    /// Passes over those that only count: all that are due, but for one that would have an effect.
+    /// Skips the due ticks that would only advance counters; returns how many were skipped.
     ///
-    /// - Parameter count: how many ticks there are until one has an effect, with that one.
-    /// - Returns: how many they were.
+    /// - Parameter count: the number of ticks up to and including the next one that has an effect.
     mutating func skip(before count: Int, now: Tick) -> Int {
         let passed = Int(now.since(next) / milliseconds) + 1
         let idle = min(passed, count - 1)
@@ -32,20 +28,19 @@ struct RaftTicker {
         return idle
     }
 
-    /// Leaves out what a pause of the process has delayed: what came meanwhile is heard first, before one tick and not
-    /// hundreds.
+    /// Drops the ticks missed during a process pause, so that queued messages are followed by one tick, not hundreds.
     mutating func dropMissedTicks(now: Tick) {
         if now.since(next) > lateMilliseconds { next = now }
     }
 
-    /// Whether one is due; then the next is due later.
+    /// Consumes one tick if it is due.
     mutating func take(now: Tick) -> Bool {
         guard next <= now else { return false }
         next = next.advanced(milliseconds: milliseconds)
         return true
     }
 
-    /// When the last of so many is due.
+    /// When the `count`th tick from now is due.
     func due(after count: Int) -> Tick {
         next.advanced(milliseconds: UInt64(count - 1) * milliseconds)
     }

@@ -1,13 +1,13 @@
-// Repair.swift: what of this member's database is damaged, and how far its repair is.
-// Belongs here: keeping that, and whom to ask next. Never here: what a member does about it (Replica+Corruption.swift).
+// Repair.swift: the known corruption in this member's database, and the progress of its repair.
+// Belongs here: that state, and which peer to ask next. Never here: reacting to corruption (Replica+Corruption.swift).
 
 package import Storage
 
-/// What of the database is known to be wrong.
+/// The part of the database that is known to be corrupt.
 package enum Corruption: Equatable, Sendable {
     /// These pages do not match their checksums.
     case pages([UInt32])
-    /// The database differs from the leader's in an unknown place.
+    /// The database differs from the leader's at an unknown location.
     case everything
 
     func merged(with other: Corruption) -> Corruption {
@@ -17,7 +17,7 @@ package enum Corruption: Equatable, Sendable {
         return .pages(known + more.filter { !known.contains($0) })
     }
 
-    /// What an error of the store says about the database; nil if it says nothing.
+    /// The corruption that a storage error indicates; nil for other errors.
     package init?(_ error: StorageError) {
         switch error {
         case .corruptPage(let page, _): self = .pages([page])
@@ -30,16 +30,15 @@ package enum Corruption: Equatable, Sendable {
     }
 }
 
-/// The way from damage to a whole database.
 struct Repair {
     private(set) var corruption: Corruption?
-    /// Nothing is applied any more, until a new start: what would be built on is damaged.
+    /// Whether applying entries has stopped until a restart, because they depend on corrupt pages.
     private(set) var isStalled = false
-    /// How often another member was asked for good copies since this process began.
+    /// The number of repair requests sent to peers since this process started.
     private(set) var attempts = 0
     private var nextAttempt = Tick(milliseconds: 0)
 
-    /// Notes damage, which is due at once; false if it is known already.
+    /// Records corruption and makes a repair due immediately; returns false if it was already known.
     mutating func add(_ more: Corruption, now: Tick) -> Bool {
         let all = corruption?.merged(with: more) ?? more
         guard all != corruption else { return false }
@@ -48,29 +47,26 @@ struct Repair {
         return true
     }
 
-    /// Nothing more can be applied.
     mutating func stall() { isStalled = true }
 
-    /// What something has to be done about now; the next time is after a pause, in milliseconds.
+    /// Returns the corruption if a repair is due, and schedules the next attempt `pause` milliseconds later.
     mutating func takeDue(now: Tick, pause: UInt64) -> Corruption? {
         guard let corruption, now >= nextAttempt else { return nil }
         nextAttempt = now.advanced(milliseconds: pause)
         return corruption
     }
 
-    /// The member to ask next; they take turns.
+    /// The member to ask next, in round-robin order.
     func source(among members: [UInt64]) -> UInt64? {
         members.isEmpty ? nil : members[attempts % members.count]
     }
 
-    /// A member is being asked.
-    ///
-    /// Only what was begun counts: else the same one could be asked each time, and the next never.
+    /// Advances the round-robin; call this only if a repair actually started, or a member could always be skipped.
     mutating func noteAttempt() { attempts += 1 }
 
-    /// Pages are whole again; true if all that was damaged is.
+    /// Records repaired pages; returns true if no corruption remains.
     ///
-    /// - Parameter remaining: pages that were found bad besides, and still are.
+    /// - Parameter remaining: further corrupt pages that were found and not repaired.
     mutating func markRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) -> Bool {
         guard let corruption, case .pages(let all) = corruption.merged(with: .pages(remaining)) else {
             return false

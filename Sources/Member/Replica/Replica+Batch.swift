@@ -1,5 +1,5 @@
-// Replica+Batch.swift: waiting requests become one SQLite transaction and one log entry.
-// Belongs here: the window, the transaction, proposing. Never here: what a request does (Executor).
+// Replica+Batch.swift: executes queued requests as one SQLite transaction, and proposes the result to Raft.
+// Belongs here: the batch window, the transaction, proposing. Never here: what a request does (Executor).
 // Source: Architecture.md, "The write path", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
 
 internal import Calls
@@ -8,7 +8,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Whether those that wait for their commit leave room for another batch.
+    /// Whether the limit on uncommitted batches allows another batch.
     var hasWindow: Bool { inFlight.hasWindow(isSoleVoter: status.readsLocally, now: now) }
 
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
@@ -25,18 +25,18 @@ extension Replica {
         return isBlockedByReader || waitsForPageMemory()
     }
 
-    /// Whether the smallest member has memory for another batch beside those that wait for their commit.
+    /// Whether the member with the smallest budget has memory for another batch besides the uncommitted ones.
     private var hasMemoryInFlight: Bool {
         inFlight.byteCount < capacity.budget.inFlightBytes
             && inFlight.pageBytes < capacity.budget.batchPageBytes / 4
             && inFlight.responseBytes < capacity.budget.heldResponseBytes
     }
 
-    /// Carries out what waits, as far as the window of uncommitted batches allows.
+    /// Executes queued requests, as far as the window of uncommitted batches allows.
     func runBatches() throws(StorageError) {
         while hasWindow,
             hasMemoryInFlight,
-            // Others may commit without this disk: the log's queue must not fill up all the same.
+            // A quorum may commit without this disk, so the log's queue needs its own limit.
             !saves.isFull, !isThrottled,
             let tip
         {
@@ -44,13 +44,14 @@ extension Replica {
             let chunk = takeBatchRequests(for: tip.executor)
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.preparedBytesMin) else {
-                // Even what frees space has to be written down first: there is no room left for that.
+                // Even deletions must be written to the log first, and it has no space left.
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
             }
-            // Under the quota's alarm puts that would end a slow copy do not come: they would all wait for it.
+            // Under the quota alarm, no puts arrive to get a slow snapshot canceled, so a pause would prolong the
+            // alarm.
             if !tip.executor.hasQuotaAlarm, pageMemory.servesCopy {
-                // The copy is canceled at `MemoryBudget.pinnedBytes`, which this work would soon reach.
+                // A snapshot is canceled at `MemoryBudget.pinnedBytes`, which defragmentation would soon reach.
                 background.pauseDefragmentation(now: now)
             }
             let due =
@@ -70,15 +71,15 @@ extension Replica {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
-            // A batch that was void has left another executor behind.
+            // Read `self.tip` again: discarding a batch replaces the executor.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
-            // The connections, and with them the heartbeats, have their turn, also after a batch that came to nothing.
-            // The commit of what is in flight brings the next; without any, time does (`isWaiting`).
+            // After a long batch, even a discarded one, yield to the connections so that heartbeats are handled. The
+            // next commit, or a timer if nothing is in flight (`isWaiting`), triggers the next batch.
             if tip.executor.isBatchLong { return }
         }
     }
 
-    /// Tells operators that the quota is near, reached, or no longer reached.
+    /// Reports that the quota is nearly reached, reached, or no longer reached.
     private func reportQuota(_ executor: Executor, hadAlarm: Bool) {
         if executor.hasQuotaAlarm != hadAlarm {
             output.report(.quotaReached(executor.hasQuotaAlarm))
@@ -91,16 +92,16 @@ extension Replica {
         background.checkDefragmentation(now: now)
     }
 
-    /// The next requests for one batch; one that changes the members is a batch by itself.
+    /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor) -> ArraySlice<ReplicaRequest> {
         while true {
             if mayChangeMembers, let change = role.leadership?.takePostponed() { return [change] }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
             role.leadership?.noteTaken(1)
-            // Whoever may not ask for it would have a batch, and a place among the postponed, all the same.
+            // Authorize now, or an unauthorized change would still cost a batch and a slot in the postponed queue.
             guard checkAuthorization(for: change, on: executor) else { continue }
-            // Nothing else waits for it.
+            // Set the change aside, so that other requests do not wait behind it.
             if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
         }
         var count = 0
@@ -115,12 +116,12 @@ extension Replica {
         return backlog.take(count)
     }
 
-    /// Whether the next request is carried out by itself.
+    /// Whether the next request must execute in its own batch.
     private var isIsolating: Bool { role.leadership?.isolatedCount ?? 0 > 0 }
 
-    /// Carries out requests, as far as one batch may change and read, and the leader's own work; the rest waits again.
+    /// Executes requests up to the batch's work limits, then the due background work; requeues the other requests.
     ///
-    /// - Returns: the requests that it began to execute.
+    /// - Returns: the requests whose execution started.
     @discardableResult
     private func runBatch(
         _ chunk: ArraySlice<ReplicaRequest>, _ due: DueWork, on tip: Tip
@@ -154,7 +155,7 @@ extension Replica {
         if !repeatedPages.isEmpty { repeatedPages = [] }
         let begun = chunk.dropLast(rest.count)
         if let payloads {
-            // Before the proposal, which may end this leadership.
+            // Keep the requests before proposing, because this member may lose leadership in that step.
             begun.forEach(keepForRetry)
             let isTaken = try propose(payloads, responses, from: executor)
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
@@ -170,7 +171,7 @@ extension Replica {
         batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
     }
 
-    /// Ends the open batch's transaction; returns its entries, or nil if it needs none.
+    /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
     private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
         let executor = tip.executor
         let first = pages.tipState.header.revision + 1
@@ -189,7 +190,7 @@ extension Replica {
         }
         if status.readsLocally, !pages.hasPendingChanges { return nil }
         try executor.checkPageMemory()
-        // To compare and pack what many changes have left takes long, too.
+        // Diffing and compressing the pages of a large batch is slow too, so send heartbeats first.
         if executor.workInBatch >= ReplicaLimits.changesPerHeartbeat { executor.sendHeartbeats() }
         let header = executor.stateHeader
         let maySplit =
@@ -206,7 +207,7 @@ extension Replica {
         else {
             throw .tooLarge(what: "a batch of \(byteCount) bytes for the log")
         }
-        // On a full disk the log would refuse it later, when it can't be taken back any more.
+        // Check for space now: if the log refused the entry after the proposal, the batch could not be rolled back.
         guard log.space.canAccept(byteCount + ReplicaLimits.preparedBytesBehindBatch),
             try diskSpace.hasSpaceForBatch(
                 of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
@@ -214,7 +215,6 @@ extension Replica {
         return payloads
     }
 
-    /// Carries out one request.
     private func run(
         _ request: ReplicaRequest, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) throws(RequestFailure) {
@@ -236,25 +236,24 @@ extension Replica {
                     mayHaveChangedState: executor.hasChangedKeys || !request.body.changesOnlyKeys))
         } catch .refused(let error) {
             responses.append(ProposedBatch.Response(to: request.origin, .failure(error.status)))
-            // Whatever was written can't be taken back alone: then nothing of this batch counts.
+            // A single request's writes cannot be rolled back, so the whole batch is discarded.
             guard !executor.hasChangedKeys else {
                 throw .store(.tooLarge(what: "a request that had begun to write"))
             }
         }
     }
 
-    /// Whose id the answer's header bears (G4).
+    /// The member ID for the response header (G4).
     func member(respondingTo origin: RequestOrigin) -> UInt64 {
         if case .member(let member, _) = origin { return member }
         return settings.identity.memberID
     }
 
-    /// Turns what the batch changed into an entry.
+    /// Proposes the batch's changes to Raft.
     ///
-    /// A batch that changed nothing is an entry too, without content, where others vote: its commit proves
-    /// that this member still leads.
+    /// With other voters, a batch without changes is proposed too: its commit proves that this member still leads.
     ///
-    /// - Returns: false if Raft did not take it: leadership is being handed over, or too much is under way.
+    /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted entries.
     private func propose(
         _ payloads: [[UInt8]], _ responses: [ProposedBatch.Response], from executor: Executor
     ) throws(StorageError) -> Bool {
@@ -280,7 +279,7 @@ extension Replica {
                 callCount: responses.count(where: { $0.origin.isCall }), pageBytes: pageBytes))
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
-                // Without a word on what they rest: so it is the clients' histories that have to show it.
+                // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.
                 for response in inFlight.takeNewestResponses() { post(response, dependingOn: 0) }
             }
         #endif
@@ -289,7 +288,7 @@ extension Replica {
         return true
     }
 
-    /// Fails, once each, the requests of a void batch and whoever else was to be answered with it.
+    /// Fails each request of a discarded batch, and each other caller waiting for it, exactly once.
     private func failBatch(
         _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response],
         _ reason: RPCStatus
@@ -301,10 +300,10 @@ extension Replica {
         }
     }
 
-    /// Cuts the tip back to the last proposal, with a new writer on it.
+    /// Rolls the tip back to the last proposal, and opens a new write connection on it.
     private func resetTip() throws(StorageError) {
         sendHeartbeats()
-        // Else a loop could renew a lease between here and the new clock, and the answer would be wrong.
+        // Otherwise an event loop could acknowledge a renewal that the new `LeaseClock` would miss.
         tip?.executor.leases.unshareAll()
         tip?.executor.restoreEndedLeases()
         let memory = tip?.executor.carriedState
@@ -313,11 +312,11 @@ extension Replica {
         _ = try openTipUnlessCorrupt(with: memory)
     }
 
-    /// Throws away a batch whose transaction failed, and begins anew with the writer.
+    /// Discards a batch whose transaction failed, and resets the tip.
     ///
-    /// Its requests fail, unless they were only too large together, or shared it with the leader's own work.
+    /// Its requests fail, unless they were too large only in combination, or shared the batch with background work.
     ///
-    /// - Parameter begun: how many of the requests were carried out, or were about to be.
+    /// - Parameter begun: the number of requests whose execution started.
     private func abandonBatch(
         _ requests: ArraySlice<ReplicaRequest>, begun: Int, _ due: DueWork,
         _ responses: [ProposedBatch.Response], after failure: RequestFailure
@@ -326,8 +325,8 @@ extension Replica {
             preconditionFailure("a refused request got out of its batch: \(failure)")
         }
         if case .changedInMemory(let page) = error, !repeatedPages.contains(page) {
-            // The requests are not at fault, and the page is read from the file this time. If that does not help,
-            // they fail, or this turn would never end.
+            // A cached page was corrupted in memory, so retry; the page is now reloaded from the file. Retry only once
+            // per page, or this turn might never finish.
             repeatedPages.append(page)
             output.report(.batchRepeated(error))
             return try retryInIsolation(requests, due)
@@ -350,7 +349,7 @@ extension Replica {
         background.failed(due, isTooLarge: isTooLarge, now: now)
         if !mayFitAlone, !due.isEmpty {
             if due.defragments { background.abandonDefragmentation() }
-            // That may have met what none of them needs. The first is next, and without it, however long this took.
+            // The background work may be at fault. Retry the requests, the first in its own batch to ensure progress.
             if !requests.isEmpty { role.leadership?.isolate(1) }
             backlog.putBack(requests)
             (requests, responses) = ([], [])
@@ -360,7 +359,7 @@ extension Replica {
         checkForCorruption()
         let reason: RPCStatus =
             switch (error, responses.last?.content) {
-            // It was alone, and refused after it had begun to write.
+            // The batch had one request, which was refused after it had started to write.
             case (.tooLarge, .outcome(.failure(let refusal))?): refusal
             case (.tooLarge, _):
                 begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
@@ -372,7 +371,7 @@ extension Replica {
         try resetTip()
     }
 
-    /// Fails the last request of a void batch if it ran out of processor time, because it would do so again alone.
+    /// Fails the last request of a discarded batch if it ran out of processor time, because it would do so again alone.
     private func withoutSlowRequest(
         _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response]
     ) -> ArraySlice<ReplicaRequest> {
@@ -386,7 +385,7 @@ extension Replica {
         return requests.dropLast()
     }
 
-    /// Carries out apart what was too large together: then only what is too large alone fails.
+    /// Requeues requests to execute one per batch, so that only a request that is too large on its own fails.
     private func retryInIsolation(
         _ requests: ArraySlice<ReplicaRequest>, _ due: DueWork
     ) throws(StorageError) {
@@ -394,7 +393,7 @@ extension Replica {
         role.leadership?.isolate(requests.count)
         background.putBack(due)
         try resetTip()
-        // The leader's own work goes first: behind the requests it could meet as many again each time.
+        // Run the background work first: after the requests, it could land in an oversized batch every time.
         guard !due.isEmpty, let tip else { return }
         let due = background.takeDue(
             now: now, executor: tip.executor, bytesInUse: status.bytesInUse,

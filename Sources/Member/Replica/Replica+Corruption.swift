@@ -21,43 +21,42 @@ internal import Raft
 package import Storage
 
 extension Replica {
-    /// What of the database is known to be wrong, until the process begins anew with a good one.
+    /// The known corruption in the database, until it is repaired or the process restarts with a good copy.
     var corruption: Corruption? { repair.corruption }
 
-    /// Notes damage that was found; what can be done about it follows in the next turns.
+    /// Records corruption; the repair starts in a later turn.
     package func noteCorruption(_ more: Corruption, because error: StorageError) {
         guard repair.add(more, now: now) else { return }
         status.hasLocalCorruption = true
         output.report(.corrupt(error))
     }
 
-    /// Notes pages that somebody found damaged: readers, the writer, or who sends a snapshot.
+    /// Records the corrupt pages that readers, the writer or a snapshot sender have found.
     func checkForCorruption() {
         for error in pages.takeFailures() {
             if let more = Corruption(error) { noteCorruption(more, because: error) }
         }
     }
 
-    /// Does what is due about damage.
     func repairIfDue() {
         guard let corruption = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
         else { return }
         guard !isOnlyMember else { return background.raiseCorrupt() }
         if node.role == .leader { transferLeadershipToBest(reason: "this member's database is corrupt") }
-        // Also while it leads: who takes over may be damaged as well, and hand leadership back.
+        // Repair even while leading: the next leader may be corrupt too, and transfer leadership back.
         guard let other = repair.source(among: repairSources) else { return }
         if output.repair(corruption, from: other) { repair.noteAttempt() }
     }
 
-    /// Pages of the file are whole again, with copies that another member had.
+    /// Handles pages that were repaired with another member's copies.
     ///
-    /// - Parameter remaining: pages that were found bad besides, and still are.
+    /// - Parameter remaining: further corrupt pages that were found and not repaired.
     package func pagesRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) {
-        // Who met them before they were whole must not have them fetched once more.
+        // Collect read failures from before the repair now, so that they do not trigger another fetch.
         checkForCorruption()
         guard repair.markRepaired(pages, remaining: remaining) else { return }
         status.hasLocalCorruption = false
-        // What could not be read at the start, applied since, or led with, is best read by a new start.
+        // Restart if the corruption prevented loading the membership, applying entries or opening the tip.
         let needsRestart =
             repair.isStalled || node.membership.members.isEmpty
             || (node.role == .leader && tip == nil)
@@ -66,13 +65,12 @@ extension Replica {
         guarded { () throws(StorageError) in try noteMembers() }
     }
 
-    /// Whether nobody else can have a good copy.
     private var isOnlyMember: Bool { node.membership.members == [node.id] }
 
-    /// Who may have a good copy: the leader first, then the others, for the leader's may be damaged too.
+    /// The peers to repair from: the leader first, then the others, in case the leader's copy is corrupt too.
     ///
-    /// A member that could not read who the members are asks the leader and the initial members, because without it
-    /// there may be no leader. The leader may have joined later than either.
+    /// A member that could not read the membership asks the leader and the initial members. Both are needed: there may
+    /// be no leader without this member's vote, and the leader may not be an initial member.
     private var repairSources: [UInt64] {
         let known = node.membership.members.map(\.rawValue)
         let others = (known.isEmpty ? settings.initialMembers.map(\.id) : known).filter {
@@ -84,10 +82,11 @@ extension Replica {
         return [leader] + others.filter { $0 != leader }
     }
 
-    /// Applies an entry, unless the store can't: then it is stalled until it is repaired.
+    /// Applies an entry; on corruption, returns false and stops applying entries until the repair.
     ///
-    /// - Throws: also damage that nobody can repair. An only member can't lead before it has applied what is committed,
-    ///   so it would neither raise an alarm nor take a write, and answer reads without what it has acknowledged.
+    /// - Throws: other storage errors, and corruption on a sole member. That member cannot lead without applying the
+    ///   committed entries, so it would raise no alarm, accept no writes, and serve reads that miss acknowledged
+    ///   writes.
     func applyUnlessCorrupt(_ entry: Entry) throws(StorageError) -> Bool {
         guard !repair.isStalled else { return false }
         do throws(StorageError) {
@@ -104,7 +103,7 @@ extension Replica {
 }
 
 extension StorageError {
-    /// Damage, with what is left to do about it where there is no other copy.
+    /// A corruption error extended with advice for the case that no other member has a copy.
     fileprivate var withRestoreAdvice: StorageError {
         let advice =
             ". Writes acknowledged since the last checkpoint need it, and no other member has a copy: restore a "

@@ -1,5 +1,5 @@
-// Replica+Effects.swift: carrying out what Raft asks for.
-// Belongs here: sending, saving, leadership. Never here: deciding any of it; applying (Replica+Apply.swift).
+// Replica+Effects.swift: performs the effects that Raft requests.
+// Belongs here: sending, saving, leadership changes. Never here: deciding on them; applying (Replica+Apply.swift).
 // Source: Docs.docc/Raft.md, "The contract"; Architecture.md, "The write path", 6 to 8.
 
 internal import Etcd
@@ -7,7 +7,7 @@ internal import Raft
 internal import Storage
 
 extension ReplicaOutput {
-    /// Where a turn takes no time, its end is soon enough.
+    /// The default for hosts whose turns take no time, so that sending at the end of the turn is soon enough.
     func sendAtOnce(_ messages: [Message]) {
         for message in messages { send(message) }
     }
@@ -17,7 +17,7 @@ extension ReplicaOutput {
 }
 
 extension Replica {
-    /// Carries out the duties of one step.
+    /// Performs the effects of one Raft step.
     func perform(_ effects: Effects) throws(StorageError) {
         for message in effects.sendNow { output.send(message) }
         if effects.needsSave { try save(effects) }
@@ -64,10 +64,10 @@ extension Replica {
         index == node.memoryBase.index ? node.memoryBase.term : node.entry(at: index).id.term
     }
 
-    /// Reads older entries for a member that lags.
+    /// Reads older entries from disk for a lagging member.
     ///
-    /// The core asks again at once if it gets nothing. So it must know first that the log on disk begins
-    /// later by now; and what is not on the disk yet is waited for.
+    /// Raft immediately repeats a request that returns nothing. So Raft is first notified if the log's start has
+    /// advanced, and a request for entries that are not yet on disk is deferred.
     private func load(_ request: EntriesRequest) throws(StorageError) {
         guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
@@ -86,14 +86,14 @@ extension Replica {
         try perform(node.step(.loaded([], after: .zero, for: request.member)))
     }
 
-    /// Lets a member wait for entries; whoever follows has nothing to send.
+    /// Postpones a read to a later turn; does nothing on a follower, which sends no entries.
     private func deferRead(_ request: EntriesRequest) { role.leadership?.deferredReads.wait(request) }
 
-    /// Reads entries from the log's disk; nil if they are not there yet, or no longer.
+    /// Reads entries from the log on disk; nil if they are not saved yet, already released or unreadable.
     ///
-    /// A bad one, or one that only a newer version knows, is no reason to stop. Those behind the checkpoint are kept
-    /// for members that lag alone: the log gives them up, and such a member gets a snapshot. Later ones are behind the
-    /// next checkpoint soon.
+    /// A corrupt entry, or one from a newer release, is not fatal. Entries up to the checkpoint are kept only for
+    /// lagging members, so the log drops them and the member gets a snapshot. The next checkpoint soon covers later
+    /// entries.
     private func storedEntries(_ request: EntriesRequest) -> [Entry]? {
         do throws(StorageError) {
             guard
@@ -111,7 +111,7 @@ extension Replica {
         }
     }
 
-    /// Reads what was not there before, or had to wait; members take turns.
+    /// Retries the deferred reads, serving members in round-robin order.
     func loadDeferredEntries() throws(StorageError) {
         role.leadership?.deferredReads.beginTurn()
         while let request = role.leadership?.deferredReads.takeNext() { try load(request) }
@@ -126,8 +126,8 @@ extension Replica {
         case .becameLeader(let term):
             status.leader = settings.identity.memberID
             role = .leader(Leadership(termStart: node.last.index, since: now))
-            // So the others save its first entry while it reads what its writer needs, as its own log does: that is in
-            // the hands of the log's writer by now.
+            // Send now, so that the followers and the local log writer persist the term's first entry while this member
+            // opens the tip.
             sendHeartbeats()
             if try applyLogToTip(), try openTipUnlessCorrupt() { acceptBacklog() }
             output.report(.becameLeader(term: term.rawValue))
@@ -148,9 +148,9 @@ extension Replica {
         output.report(.leaderChanged(term: term.rawValue, leader: status.leader))
     }
 
-    /// Sends what is queued for the other members at once, and has them hear of this one.
+    /// Immediately sends heartbeats, along with the messages already queued for peers.
     ///
-    /// Called from the midst of work that takes long, and from time to time while pages come from the database file.
+    /// Called during long-running work, and periodically while pages are loaded from the database file.
     func sendHeartbeats() { output.sendAtOnce(node.keepAliveMessages) }
 
     /// Keeps heartbeats going during a long turn, and ends its batch early.
@@ -162,9 +162,9 @@ extension Replica {
         if duration.total >= batchDeadline { pages.markOverdue() }
     }
 
-    /// Brings the tip to the end of the log: a new leader begins from all that may be committed.
+    /// Applies the rest of the log to the tip, because a new leader must build on every entry that may be committed.
     ///
-    /// - Returns: false if its database is damaged, so that it can't lead for long.
+    /// - Returns: false if the database is corrupt, in which case this member will soon give up leadership.
     private func applyLogToTip() throws(StorageError) -> Bool {
         let first = LogIndex(pages.tipState.index + 1)
         guard first <= node.last.index else { return true }
@@ -175,7 +175,7 @@ extension Replica {
         return true
     }
 
-    /// Gives the tip up; batches without a commit wait for what the next leader makes of them.
+    /// Discards the tip; uncommitted batches become orphans until the next leader's log determines their outcome.
     private func stepDown() {
         status.readsLocally = false
         #if SIMULATION

@@ -1,17 +1,16 @@
-// Replica+Forward.swift: requests that the leader carries out for the other members.
-// Belongs here: both sides of forwarding. Never here: connections and bytes (PeerNetwork.swift, Cluster/).
+// Replica+Forward.swift: forwards requests from followers to the leader.
+// Belongs here: both sides of forwarding. Never here: connections and encoding (PeerNetwork.swift, Cluster/).
 // Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
 //
-//   follower: backlog --(leader known)--> sent --answer--> ahead --(applied)--> call
+//   follower: backlog --(leader known)--> sent -response-> held ---(applied)--> call
 //                ^                         |  \--receipt in the log-----------> call
 //                '-- not taken, or not ----'  \--outcome stays unknown--------> call fails
 //                    in the log
 //
-// That a lease was kept alive is no matter of this member's state: such an answer is never ahead. That it is gone is:
-// whoever hears so must not find its keys here.
+// A response is held until its index is applied locally. A successful keepalive is exempt, because it does not depend
+// on local state. A "lease not found" response is held, so that the client cannot then read the lease's keys here.
 //
-// A request whose fate is unknown is never sent again: it may have been carried out. Questions about leases are, for
-// they may be asked twice.
+// A request with an unknown outcome is never resent, as it may have executed; lease queries are, being idempotent.
 
 internal import Calls
 internal import Etcd
@@ -19,7 +18,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Passes on what waits, if there is somebody who leads.
+    /// Forwards the backlog to the leader, if one is known.
     func forwardBacklog() {
         forwards.takeExpired(now: now).forEach(drop)
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
@@ -41,7 +40,7 @@ extension Replica {
             _ = backlog.popFirst()
             send(next)
         }
-        // Vital and light requests pass those that wait for the window.
+        // High-priority and light requests overtake those that wait for the forwarding window.
         _ = backlog.takePriority { next in
             guard forwards.admits(next, bypassesWindow: next.isLight) else { return false }
             send(next, bypassesWindow: next.isLight)
@@ -62,20 +61,20 @@ extension Replica {
         }
     }
 
-    /// Gives up a request whose time is over: a call has been told so by its loop, nobody else has.
+    /// Drops an expired request; sends a timeout error unless it is a local call, which its event loop has timed out.
     func drop(_ request: ReplicaRequest) {
         if case .call = request.origin { return }
         fail(request.origin, .timeout)
     }
 
-    /// Requests could not be sent at all; they wait for another attempt.
+    /// Requeues requests that could not be sent at all.
     package func forwardRefused(_ sequences: [UInt64]) {
         for sequence in sequences {
             if let request = forwards.take(sequence) { requeueAfterRefusal(request) }
         }
     }
 
-    /// The connection on which requests went to a member broke: only the log can tell what became of them.
+    /// Handles a broken forwarding connection; only the log can now reveal the outcome of the requests sent on it.
     package func forwardLost(to member: UInt64) {
         #if SIMULATION
             if ServerBug.forwardedTwice.isPlanted {
@@ -86,9 +85,9 @@ extension Replica {
         forwards.connectionLost(to: member, now: now)
     }
 
-    /// Another member leads: it is asked what a former leader has not answered about leases.
+    /// After a leader change, resends unanswered lease queries to the new leader.
     ///
-    /// That leader may be paused or gone, and its connections stand: clients would lose their leases by waiting.
+    /// The old leader may be paused or dead with its connections still open, and clients could lose leases by waiting.
     func redirectToNewLeader() {
         guard let leader = node.leader else { return }
         #if SIMULATION
@@ -106,12 +105,12 @@ extension Replica {
         ReplicaLimits.formerLeaderHeartbeats * settings.heartbeatMilliseconds
     }
 
-    /// Fails the requests whose outcome is unknown and will stay so.
+    /// Fails the forwarded requests whose outcome can no longer be determined.
     func failUndecidedForwards() {
         for (origin, error) in forwards.takeFailed(now: now) { fail(origin, error) }
     }
 
-    /// A connection for requests to a member stands.
+    /// Handles a newly established forwarding connection to a member.
     ///
     /// - Parameter checksTerm: whether that member's release refuses requests that were sent in another term.
     package func forwardReady(to member: UInt64, checksTerm: Bool) {
@@ -119,9 +118,9 @@ extension Replica {
         forwards.resume()
     }
 
-    /// The leader has answered.
+    /// Handles the leader's response to a forwarded request.
     package func receivedResponse(_ response: ForwardedResponse) {
-        // Also if a receipt has answered the request already.
+        // Process the read round even if a receipt has already completed the request.
         if response.sent.round > 0 {
             guarded { () throws(StorageError) in
                 try perform(
@@ -143,8 +142,8 @@ extension Replica {
             return resendFenced()
         }
         if case .notTaken = response.content { return requeueAfterRefusal(request) }
-        // By its term the request proved that the leader led when it was sent. If this member is in another one by
-        // now, the next leader may have ended the lease before the answer came: that one is asked.
+        // The request's term proved leadership only at the time of sending. If the term has changed since, the next
+        // leader may have revoked the lease before this response arrived, so ask that leader.
         guard !request.body.kind.isLeaseQuery || request.sent.term == node.term.rawValue else {
             return requeue(request)
         }
@@ -159,13 +158,13 @@ extension Replica {
         }
     }
 
-    /// Starts over with a request that had no effect, for this member or for whoever leads.
+    /// Requeues a request that had no effect, to execute it here or forward it to the leader.
     func requeue(_ request: ReplicaRequest) {
         guard request.expires > now, !request.isFence else { return drop(request) }
         if tip != nil { accept(request) } else { backlog.append(request) }
     }
 
-    /// Starts over with a request that a former leader left without effect and without a response.
+    /// Requeues, marked as a retry, a request that a former leader neither committed nor responded to.
     func resend(_ request: ReplicaRequest) {
         var request = request
         request.isRetry = true
@@ -174,12 +173,12 @@ extension Replica {
 
     private func requeueAfterRefusal(_ request: ReplicaRequest) {
         requeue(request)
-        // That a former leader did not take it says nothing of the present one.
+        // Back off only if the refusal is from the current term; a former leader's says nothing about the current one.
         guard request.sent.term == node.term.rawValue else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
     }
 
-    /// Gives answers whose index is applied by now.
+    /// Delivers the held responses whose index is now applied.
     func releaseForwarded() {
         for (response, origin) in forwards.release(applied: status.applied) {
             deliver(response.content, to: origin, dependingOn: response.index)
@@ -188,7 +187,7 @@ extension Replica {
 
     // MARK: the leader's side
 
-    /// Takes what a member was at when it passed a request on for an acknowledgement.
+    /// Treats the term and round in a forwarded request as a heartbeat response from its sender.
     func acknowledged(by member: UInt64, _ sent: SenderState) {
         guard sent.term == node.term.rawValue else { return }
         reads.notePeerRequest(now: now)
@@ -199,39 +198,39 @@ extension Replica {
                 body: .heartbeatAnswer(round: ReadRound(sent.round))))
     }
 
-    /// What an answer to another member tells of this one.
+    /// The term and read round to attach to responses to forwarded requests.
     var senderState: SenderState {
         let round = node.quietRound
         return round == .zero
             ? SenderState() : SenderState(term: node.term.rawValue, round: round.rawValue)
     }
 
-    /// Whether a request that came by another member proves that this one leads.
+    /// Whether a forwarded request proves that this member is still the leader.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
         return node.isConfirmed(by: MemberID(member), sentIn: Term(request.sent.term))
     }
 
-    /// Sends a member's request back: this member does not lead.
+    /// Returns a forwarded request to its sender unexecuted, so that the sender can retry it.
     func refuse(_ origin: RequestOrigin) {
         deliver(.notTaken, to: origin)
     }
 
-    /// Ends a request that was not begun, or may be asked twice; another member's waits there for the next leader.
+    /// Rejects a request that was not executed or is idempotent; a forwarded request is returned for a retry.
     ///
-    /// - Parameter reason: what others are told; by default that the store can't go on.
+    /// - Parameter reason: the error for requests that were not forwarded.
     func reject(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
         if case .member = origin { refuse(origin) } else { fail(origin, reason) }
     }
 
-    /// Takes what waited for a leader as if it came now, for this member has become it.
+    /// Accepts the requests that waited for a leader as if they had just arrived, now that this member leads.
     func acceptBacklog() {
         for request in backlog.takeAll() {
             if request.expires > now { accept(request) } else { drop(request) }
         }
     }
 
-    /// Sends back what other members had asked for and was not begun; the rest waits for a leader.
+    /// Returns unexecuted forwarded requests to their senders; local requests stay queued for the next leader.
     func refuseForwardedBacklog() {
         var kept: [ReplicaRequest] = []
         for var request in backlog.takeAll() {
@@ -247,7 +246,7 @@ extension Replica {
 }
 
 extension ForwardedResponse {
-    /// Whether this answer to a keep-alive gives the lease more time.
+    /// Whether this keepalive response has a positive TTL.
     fileprivate var renewsLease: Bool {
         guard case .message(let bytes) = content else { return false }
         var reader = ProtoReader(bytes)
@@ -257,7 +256,7 @@ extension ForwardedResponse {
                 try reader.skip(field)
             }
         } catch {
-            // Another member's bytes: held back they do no harm.
+            // A malformed response from a peer is treated as no renewal; holding it back is harmless.
         }
         return false
     }

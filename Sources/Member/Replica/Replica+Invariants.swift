@@ -1,4 +1,4 @@
-// Replica+Invariants.swift: what holds whenever an answer leaves, and after every turn; checked in release builds too.
+// Replica+Invariants.swift: invariants checked for every response and after every turn, in release builds too.
 // Belongs here: checks. Never here: anything that changes the replica.
 // Source: Architecture.md, "Invariants", 1 and 3.
 
@@ -6,14 +6,14 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Traps if an answer that rests on more than is committed is about to leave.
+    /// Traps if a response that is about to be sent depends on an uncommitted entry.
     func checkResponse(dependingOn index: UInt64) {
         precondition(
             index <= node.commit.rawValue,
             "an answer leaves that rests on entry \(index), committed \(node.commit.rawValue)")
     }
 
-    /// Traps if the replica is not as it must be between two turns.
+    /// Traps if an invariant that must hold between turns is violated.
     func checkInvariants() {
         let published = status.applied
         let tip = pages.tipState.index

@@ -1,5 +1,5 @@
-// Replica+Lease.swift: questions about leases that the leader answers from memory.
-// Belongs here: keep-alive, time to live, list. Never here: what is logged (Executor+Lease.swift).
+// Replica+Lease.swift: lease requests that the leader serves from memory.
+// Belongs here: keepalive, time to live, lease list. Never here: logged requests (Executor+Lease.swift).
 // Source: Rules.md L3-L5, L9.
 
 internal import Etcd
@@ -70,7 +70,7 @@ extension Replica {
             }
             guard writer.count <= bytesMax else { throw .refused(.responseTooLarge) }
         case .leaseLeases:
-            // To sort a million takes so long that the other members would take this one for gone.
+            // Sorting a million leases takes long enough to trigger an election.
             if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.sendHeartbeats() }
             writer.leaseLeasesResponse(
                 header, ids: executor.leases.bySoonestExpiry().map { $0.id })
@@ -94,24 +94,24 @@ extension Replica {
             isConfirmed: isConfirmed(by: request))
     }
 
-    /// Answers a keep-alive that had to wait: for entries on slow disks, or for proof that this member leads.
+    /// Responds to a keepalive that had to wait for a commit or for confirmation of leadership.
     ///
-    /// The lease may have ended meanwhile, and if not it has its full time from now on.
+    /// The lease may have expired meanwhile; otherwise its full TTL restarts now.
     func confirmRenewal(of id: Int64, to origin: RequestOrigin) {
         guard let executor = tip?.executor else { return retry(origin) }
         guard let lease = renew(id, for: origin) else { return }
-        // With its entry committed, renewing it needs no order of the log.
+        // Once the lease's entry is committed, a sole voter's event loops can renew the lease without the replica.
         if status.readsLocally, lease.entry <= status.applied { executor.leases.share(lease) }
         deliver(.message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
     }
 
-    /// Gives a lease its full time; nil if that is not all there is to do before the answer.
+    /// Restarts a lease's TTL; returns nil if the lease has expired or the response must wait for a checkpoint.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
         guard let lease = tip?.executor.leases.renew(id, now: now) else {
             respondLeaseExpired(id, to: origin)
             return nil
         }
-        // The next leader would go by what was written down: the client may rely on more only once that is (L11).
+        // The next leader would use the shorter checkpointed TTL, so persist the full TTL before responding (L11).
         guard lease.checkpointed >= lease.timeToLive else {
             background.checkpointSoon(
                 id, respondingWith: ProposedBatch.Response(to: origin, renewing: id))
@@ -120,7 +120,7 @@ extension Replica {
         return lease
     }
 
-    /// Tells that a lease is over, once its keys are gone, too (L3).
+    /// Responds that a lease has expired, but only after its keys are deleted (L3).
     private func respondLeaseExpired(_ id: Int64, to origin: RequestOrigin) {
         let ended = ProposedBatch.Response(
             to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
@@ -139,7 +139,7 @@ extension Replica {
         return writer.take()
     }
 
-    /// Whether a request's caller may ask for it, as the tip has it; else the caller is told so.
+    /// Returns whether the auth state on the tip permits a request; if not, sends the caller an error.
     func checkAuthorization(for request: ReplicaRequest, on executor: Executor) -> Bool {
         do throws(RequestFailure) {
             try executor.authorize(request.body, by: request.principal)
@@ -157,22 +157,22 @@ extension Replica {
         }
     }
 
-    /// Refuses a request that met an error of the store outside of any batch: it has only read, and all else goes on.
+    /// Fails a request that hit a storage error outside a batch; it has only read, so other requests are unaffected.
     private func fail(_ origin: RequestOrigin, after error: StorageError) {
         output.report(.requestFailed(error))
         checkForCorruption()
         fail(origin, .corrupt)
     }
 
-    /// Answers once what is on the tip is committed: the answers may rest on it.
+    /// Sends responses once the tip's entries, on which they may depend, are committed.
     ///
-    /// Where others vote a round of heartbeats has to prove that this member still leads: a client must not rely on a
-    /// renewal of which the next leader knows nothing (L12). That a batch in flight is committed proves nothing of the
-    /// kind: its acknowledgements may be older than the request.
+    /// With other voters, a round of heartbeats must also confirm leadership: a client must not rely on a renewal that
+    /// the next leader knows nothing about (L12). The commit of an in-flight batch is no such proof, because its
+    /// acknowledgments may predate the request.
     ///
     /// - Parameters:
-    ///   - entry: the last one that the answers rest on; nil for all there are.
-    ///   - isConfirmed: the request itself has proven that.
+    ///   - entry: the last entry that the responses depend on; nil for all entries in flight.
+    ///   - isConfirmed: whether the request itself has already confirmed leadership.
     func respond(
         _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil, isConfirmed: Bool = false
     ) {

@@ -1,15 +1,15 @@
-// Replica+Membership.swift: who the members are.
-// Belongs here: what the replica does when that changes. Never here: checks on requests
-// (Executor+Cluster.swift), the rules of the change itself (Raft).
-// Source: Raft paper §6, thesis §4.2; Rules.md K5, K9. The table `member` and Raft's
-// configuration change in one entry, so they can't differ.
+// Replica+Membership.swift: the replica's handling of cluster membership.
+// Belongs here: reacting to membership changes. Never here: request validation (Executor+Cluster.swift), the
+// reconfiguration protocol (Raft).
+// Source: Raft paper §6, thesis §4.2; Rules.md K5, K9. The table `member` and Raft's configuration change in one entry,
+// so they can't differ.
 
 internal import Etcd
 internal import Raft
 package import Storage
 
 extension Replica {
-    /// At the start: the state as recovery left it.
+    /// Publishes the recovered state at startup.
     func noteRestored() throws(StorageError) {
         publication.advance(to: pages.committedState.header.revision)
         publishStatus()
@@ -18,7 +18,7 @@ extension Replica {
         try noteMembers()
     }
 
-    /// Raft's configuration changed, committed or not.
+    /// Handles a change of Raft's configuration, committed or not.
     func noteMembership(_ membership: Membership) {
         capacity.keep(membership.members)
         status.isLearner = membership.learners.contains(node.id)
@@ -30,12 +30,12 @@ extension Replica {
         }
     }
 
-    /// A connection for a member's messages stands.
+    /// Records that a member's Raft connection is established.
     package func connected(_ member: UInt64) {
         publishedMembers.connected(member, now: now)
     }
 
-    /// A connection for a member's messages broke: a hint that it is gone.
+    /// Records that a member's Raft connection broke, which hints to Raft that the member has failed.
     package func disconnected(_ member: UInt64) {
         publishedMembers.disconnected(member, now: now)
         guarded { () throws(StorageError) in
@@ -43,10 +43,10 @@ extension Replica {
         }
     }
 
-    /// Whether what a member says may be believed: its data began with this member's, or not yet.
+    /// Returns whether a peer's data belongs to this cluster incarnation, or either incarnation is still unknown.
     ///
-    /// Members that lost their disks while the others were down can begin the cluster anew, for nobody tells them of
-    /// it. Raft would make the two one, and the data of whoever has the older term would be gone.
+    /// Members that lost their disks while the rest were down can bootstrap the cluster again. Raft would merge the two
+    /// clusters and discard the data of the cluster with the lower term.
     func isSameIncarnation(_ member: MemberID, _ incarnation: UInt64) -> Bool {
         if status.isSameIncarnation(incarnation) { return true }
         if publishedMembers.note(otherIncarnation: member) {
@@ -55,7 +55,7 @@ extension Replica {
         return false
     }
 
-    /// The table of members changed, or may have.
+    /// Reloads the member table, which may have changed.
     func noteMembers() throws(StorageError) {
         guard pages.committedState.pageCount > 0 else { return }
         let rows: [MemberRow]
@@ -83,8 +83,8 @@ extension Replica {
 
     /// Persists the commit index, which otherwise waits for the next entry.
     ///
-    /// A member whose peer URL was updated is about to be restarted there. It has to find that URL in its own table,
-    /// even after a kill: peers that missed the update tell it from a clone by that (`CloneCheck`).
+    /// A member whose peer URL was updated is about to restart at that URL. It must find the URL in its own table even
+    /// after a kill, because peers that missed the update use that to distinguish it from a clone (`CloneCheck`).
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
@@ -95,22 +95,22 @@ extension Replica {
         }
     }
 
-    /// Whether a change of members could be proposed now.
+    /// Whether a membership change can be proposed now.
     var mayChangeMembers: Bool {
         #if SIMULATION
-            // The core's own guard is left out by the same mistake.
+            // The same planted bug also disables Raft's own guard.
             if RaftBug.planted == .changeUnderway { return hasCommittedInTerm }
         #endif
         return hasCommittedInTerm && node.commit >= node.membershipIndex
     }
 
-    /// Whether this member leads, and an entry of its term is committed: then all before that is.
+    /// Whether this member leads and has committed an entry of its term, and therefore all earlier entries.
     var hasCommittedInTerm: Bool {
         guard let start = role.leadership?.termStart else { return false }
         return node.commit >= start
     }
 
-    /// What checks on membership changes go by (K3, K6).
+    /// The state of the peers, for validating membership changes (K3, K6).
     var clusterView: ClusterView {
         var view = ClusterView(lastIndex: node.durable.rawValue)
         for row in publishedMembers.rows where row.id != settings.identity.memberID {
@@ -125,14 +125,14 @@ extension Replica {
         return view
     }
 
-    /// Proposes the batch that changed the table of members.
+    /// Proposes a batch that changed the member table, together with the matching Raft configuration.
     func proposeMembers(_ payload: [UInt8], _ rows: [MemberRow]) -> Effects {
         let next = node.membership.next(toward: Membership(rows))
         precondition(!next.isJoint, "one request changed more than one voter: \(rows)")
         return node.step(.proposeMembership(next, payload: payload))
     }
 
-    /// Writes down this member's name and client URLs if the table has others (K9).
+    /// Persists this member's name and client URLs if the member table has different ones (K9).
     func publishSelf() {
         guard node.leader != nil, publishedMembers.beginPublishing() else { return }
         queue(
@@ -146,7 +146,7 @@ extension Replica {
                 byteCount: 256, principal: .member))
     }
 
-    /// Whether the executor would take the request (Executor+Cluster.swift).
+    /// Returns whether the executor would accept a promotion of this member (Executor+Cluster.swift).
     private func isPromotable(_ row: MemberRow) -> Bool {
         let view = clusterView
         guard view.isCaughtUp(row.id), !row.clientURLs.isEmpty else { return false }
@@ -161,7 +161,7 @@ extension Replica {
         }
     }
 
-    /// Makes learners voters that have caught up, where the operator wants that.
+    /// Promotes a caught-up member that was added as a voter, or a learner if automatic promotion is on.
     func promoteLearners() {
         guard mayChangeMembers else { return }
         let mark = publishedMembers.promotionMark(
@@ -169,7 +169,7 @@ extension Replica {
         let promotesAll = settings.promotesLearners || settings.hasAutomaticMembership
         let ready = publishedMembers.rows.filter { row in
             guard row.role == .joining || row.isLearner && promotesAll else { return false }
-            // What would be refused is not asked for: a batch costs an entry whatever comes of it.
+            // Skip promotions that would be refused: even a refused request costs a log entry.
             let id = MemberID(row.id)
             guard node.isResponsive(id), let progress = node.progress(of: id) else { return false }
             return progress.match >= mark && isPromotable(row)
@@ -185,14 +185,14 @@ extension Replica {
 }
 
 extension MemberRow {
-    /// Whether the table already has what `member` writes down at its start (K9).
+    /// Returns whether this row already has the name and client URLs that `member` publishes at startup (K9).
     package func isPublished(as member: MemberRow) -> Bool {
         name == member.name && clientURLs == member.clientURLs
     }
 }
 
 extension Membership {
-    /// The configuration that the table of members stands for.
+    /// Creates the Raft configuration that corresponds to the member table.
     init(_ rows: [MemberRow]) {
         self.init(
             voters: rows.filter { !$0.isLearner }.map { MemberID($0.id) },

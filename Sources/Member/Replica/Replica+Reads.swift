@@ -1,12 +1,12 @@
-// Replica+Reads.swift: asking Raft for read indexes, and letting reads go.
-// Belongs here: when to ask. Never here: who waits for what (ReadRequests.swift), reading itself (Services/API).
+// Replica+Reads.swift: requests read indexes from Raft and releases the waiting reads.
+// Belongs here: when to request. Never here: tracking waiters (ReadRequests.swift), executing reads (Services/API).
 // Source: Rules.md G7; thesis §6.4: a fresh context for each round and each retry.
 
 internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Asks once a turn for all reads that came, as soon as a leader is known.
+    /// Requests one read index for all waiting reads if a leader is known; called once per turn.
     func requestReadIndex() throws(StorageError) {
         reads.expireRounds(now: now)
         if reads.takePeerWaitTimeout(now: now) { try perform(node.step(.hurryReads)) }

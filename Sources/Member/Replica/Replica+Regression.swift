@@ -1,10 +1,10 @@
-// Replica+Regression.swift: what the replica does about a log that went backwards, another member's or its own.
-// Belongs here: feeding the decision and reporting it. Never here: the decision (LogRegression.swift).
+// Replica+Regression.swift: handles a log, local or a peer's, that has lost acknowledged entries.
+// Belongs here: collecting evidence and reporting results. Never here: the decision (LogRegression.swift).
 
 internal import Raft
 
 extension Replica {
-    /// A member has connected, and has said where its log ends.
+    /// Checks the last log index that a member reported on connecting for lost entries.
     func peerReportedLog(_ member: UInt64, lastIndex: UInt64) {
         guard hasCommittedInTerm,
             let found = regression.check(
@@ -17,7 +17,7 @@ extension Replica {
                 member: member, acknowledged: found.through.index.rawValue, last: lastIndex))
     }
 
-    /// Notes what a message says about lost entries; false if it must not reach the core.
+    /// Records a message's evidence of lost entries; returns false if the message must not reach Raft.
     func checkRegression(_ message: Message, stamp: SenderStamp?) -> Bool {
         if let entry = stamp?.lostThrough, entry != .zero,
             regression.learn(lostThrough: entry, ownLast: node.last)

@@ -7,7 +7,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Removes the next member that is beyond the declared number, once the others need it no more.
+    /// Removes the next member beyond the desired cluster size, once the remaining members no longer need it.
     func removeSurplusMember() {
         guard settings.hasAutomaticMembership, mayChangeMembers else { return }
         let own = settings.identity.memberID
@@ -24,11 +24,12 @@ extension Replica {
         guard let leaving = next else { return }
         let voters = publishedMembers.rows.filter { $0.role == .voter }
         let staying = voters.filter { $0.id != leaving.id }
-        // Whoever is there has to have everything: one that was down may still need it from the member that leaves.
+        // Every reachable remaining voter must be caught up: after downtime it may still need the leaving member's
+        // entries.
         let isReady = staying.allSatisfy { row in
             row.id == own || view.contact(with: row.id) == .none || view.isCaughtUp(row.id)
         }
-        // A machine that has just vanished may take with it what two that are left can't do without.
+        // Require a responsive quorum of the remaining voters, because a host may have failed a moment ago.
         let isResponsive = { (row: MemberRow) in row.id == own || self.node.isResponsive(MemberID(row.id)) }
         guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return }
         guard leaving.id != own else {

@@ -6,14 +6,14 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Whether the log has room for the entries in a message, if there are any, and for what follows from them.
+    /// Returns whether the log and memory can hold a message's entries, if any, and the writes that follow from them.
     func hasCapacity(for body: Message.Body) -> Bool {
         guard case .append(_, let entries, let commit) = body else { return true }
         let bytes =
             role.followerState?.bytesNeeded(for: entries, commit: commit)
             ?? FollowerState.byteCount(of: entries)
         guard bytes > 0 else { return true }
-        // A leader sends more at every heartbeat, however long this disk stalls.
+        // Apply backpressure: a leader sends more entries at every heartbeat, however long this disk stalls.
         guard !saves.isFull, !waitsForPageMemory(),
             log.space.canAccept(ReplicaLimits.preparedBytesMin + bytes)
         else { return false }
@@ -21,20 +21,21 @@ extension Replica {
         return true
     }
 
-    /// The leader's log has no longer what this member lacks.
+    /// Handles a snapshot offer: the leader's log no longer has the entries that this member needs.
     ///
-    /// To fetch a snapshot is to get on, unless the disk is full. A stalled member stays so until it is installed.
+    /// Fetching a snapshot counts as progress unless the disk is full. A member that is already stalled stays stalled
+    /// until the snapshot is installed.
     func noteSnapshotOffer(reaching index: LogIndex) {
         guard !status.isStalled else { return }
         role.followerState?.noteSnapshotOffer(reaching: index, isDiskFull: diskSpace.isLocalDiskFull)
     }
 
-    /// Notes whether this member is stalled: it lacks what is committed, and for three election timeouts nothing has
-    /// come of it, for there is no room for entries, or the database is damaged.
+    /// Marks this member as stalled if it lacks committed entries and has applied none for three election timeouts.
     ///
-    /// One that is only slow, or catches up after a start, gets on.
+    /// The cause is lack of space or a corrupt database. A member that is merely slow, or is catching up, is not
+    /// stalled.
     func checkForStall() {
-        // Without a leader nobody sends again what was refused: that there is room by now would not show.
+        // Without a leader, refused entries are not resent, so this member could not notice that it has space again.
         guard node.leader != nil else { return stallDetector.reset() }
         var isStalled = false
         if isLeading {
@@ -51,7 +52,7 @@ extension Replica {
         for loop in publication.loops { output.post(.stalled, to: loop) }
     }
 
-    /// Looks at this disk, and decides whether what grows the store has to be refused.
+    /// Checks free disk space, and decides whether requests that grow the store must be refused.
     func checkDiskSpace() throws(StorageError) {
         try diskSpace.check(now: now, pages: pages, log: log)
         status.capacity = MemberCapacity(settings.memory, freeDiskBytes: diskSpace.spareBytes)
@@ -72,9 +73,9 @@ extension Replica {
         return able > voters.count / 2
     }
 
-    /// Whether a voter has been silent for an election timeout, or nearly two, while this member led.
+    /// Returns whether this leader has not heard from a voter for one to two election timeouts.
     private func isUnresponsive(_ voter: MemberID) -> Bool {
-        // A new leader has not heard from anybody yet.
+        // A new leader has not had time to hear from its followers.
         guard let since = role.leadership?.since,
             now.since(since) > settings.electionTimeoutMilliseconds,
             let progress = node.progress(of: voter)

@@ -7,9 +7,9 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Opens a writer on the tip; false if a damaged page is in the way.
+    /// Opens a writer on the tip; returns false if a corrupt page prevents that.
     ///
-    /// Such a member executes nothing until it has transferred leadership, or the page is repaired.
+    /// The member then executes no requests until it has transferred leadership or the page is repaired.
     func openTipUnlessCorrupt(
         with carriedState: Executor.CarriedState? = nil
     ) throws(StorageError) -> Bool {
@@ -20,15 +20,14 @@ extension Replica {
             checkForCorruption()
             guard corruption != nil else { throw error }
             role.leadership?.tip = nil
-            // Without a tip they are published like entries of others: the log shows what becomes of them.
+            // Without a tip, in-flight batches are published like another leader's entries; the log decides their
+            // outcome.
             inFlight.orphan()
             return false
         }
     }
 
-    /// Opens a writer on the tip.
-    ///
-    /// - Parameter carriedState: what to go on with, where this member led before.
+    /// - Parameter carriedState: the previous writer's in-memory state, if this member was already leading.
     private func openTip(with carriedState: Executor.CarriedState?) throws(StorageError) {
         let connection = try openWriter()
         if try !isBootstrapped(connection) { try bootstrap(connection) }
@@ -54,7 +53,7 @@ extension Replica {
         background.beginLeading(isCompacting: try executor.compactor.isPending(), now: now)
     }
 
-    /// The connection of a new tip: never one from before, whose cache has pages that were cut off or changed since.
+    /// Opens a fresh connection, because an old connection's cache may hold pages that were since truncated or changed.
     private func openWriter() throws(StorageError) -> Connection {
         #if SIMULATION
             if let kept = keptWriter {
@@ -75,8 +74,8 @@ extension Replica {
         return try MetaTable(connection: connection).value(.incarnation) != nil
     }
 
-    // The first leader of a new cluster, or of a new release, makes the tables and draws the incarnation: they reach
-    // everybody as pages.
+    // The first leader of a new cluster, or of a new release, creates or upgrades the tables and picks the random
+    // incarnation. Followers receive both as page changes.
     private func bootstrap(_ connection: Connection) throws(StorageError) {
         var header = StateHeader(revision: 1, compactedRevision: -1)
         try connection.execute("BEGIN IMMEDIATE")
@@ -97,7 +96,7 @@ extension Replica {
         }
         let meta = MetaTable(connection: connection)
         if try meta.value(.incarnation) == nil {
-            // Zero stands for none.
+            // Set the low bit, because zero means no incarnation.
             try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
             if let read = settings.readClocks,
                 try meta.value(.revisionFloor) ?? 1 == header.revision

@@ -8,7 +8,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Hands leadership to a member, or says why not (M9).
+    /// Transfers leadership to a member, or responds with an error (M9).
     func transferLeadership(to target: UInt64, for origin: RequestOrigin) {
         guard tip != nil else { return fail(origin, .notLeader) }
         if target == settings.identity.memberID {
@@ -17,7 +17,7 @@ extension Replica {
         guard node.membership.voters.contains(MemberID(target)) else {
             return fail(origin, .badLeaderTransferee)
         }
-        // One at a time. Who asks meanwhile hears at its end whether the member leads that it asked for.
+        // One transfer runs at a time. A later caller waits for it, and succeeds only if its own target then leads.
         if transfers.isInProgress {
             if !transfers.join((origin, target)) { fail(origin, .tooManyRequests) }
             return
@@ -25,7 +25,7 @@ extension Replica {
         beginTransfer(to: target, for: [(origin, target)], reason: "a client requested it")
     }
 
-    /// Hands leadership to whoever is best prepared, if there is somebody.
+    /// Transfers leadership to the best-suited responsive voter, if there is one.
     package func transferLeadershipToBest(reason: String) {
         guard node.role == .leader, !transfers.isInProgress else { return }
         transfers.forget(allBut: node.membership.voters)
@@ -58,18 +58,18 @@ extension Replica {
         }
     }
 
-    /// The core gave a handover up, or never began it: whether the member was silent or slow is the same to callers.
+    /// Fails the callers of a transfer that Raft abandoned or never started; the cause makes no difference to them.
     func noteTransfer(_: TransferOutcome) { endTransfer(leader: nil) }
 
-    /// Leadership changed: a handover is over.
+    /// Completes a pending transfer once another member leads.
     func settleTransfer() {
         guard let leader = node.leader, leader != node.id else { return }
         endTransfer(leader: leader.rawValue)
     }
 
-    /// Tells whoever waits for a handover what came of it.
+    /// Responds to the callers that wait for a leadership transfer.
     ///
-    /// - Parameter leader: the member that leads now; nil if it is still this one.
+    /// - Parameter leader: the new leader; nil if this member still leads.
     private func endTransfer(leader: UInt64?) {
         for caller in transfers.end() {
             if caller.target == leader {
@@ -80,7 +80,7 @@ extension Replica {
         }
     }
 
-    /// What the leader does about itself, and about members that are behind.
+    /// Publishes this member's URLs and, on a leader, starts any due leadership transfer, promotion or removal.
     func checkLeadership() throws(StorageError) {
         publishSelf()
         if transfers.isOverdue(now: now, timeout: 2 * settings.electionTimeoutMilliseconds) {
@@ -96,17 +96,17 @@ extension Replica {
         {
             transferLeadershipToBest(reason: "a read on this member has stalled")
         } else if diskSpace.isLocalDiskFull, diskSpace.canCommit {
-            // Under a leader that has space all may write.
+            // Writes can resume under a leader that has disk space.
             transferLeadershipToBest(reason: "this member's disk is full")
         }
         promoteLearners()
         removeSurplusMember()
     }
 
-    /// Whether this disk has long not finished what others have on theirs.
+    /// Returns whether the local disk is overdue in saving entries that a quorum of other members has already saved.
     ///
-    /// Where they need this one for a quorum, or theirs are as slow, leadership stays: the next leader would be no
-    /// better off, and its election would have to wait for the same disks.
+    /// If the quorum needs this disk, or the other disks are as slow, a transfer would not help: the next leader and
+    /// its election would wait for the same disks.
     private func isDiskBehind() -> Bool {
         saves.areBehind(now: now, tolerance: settings.electionTimeoutMilliseconds) {
             node.isHeldByOthers(through: $0)

@@ -1,5 +1,5 @@
-// Replica+Wake.swift: when the replica has to work next, and what may wait until then.
-// Belongs here: times and what is gathered. Never here: the work (Replica.swift).
+// Replica+Wake.swift: when the replica must wake next, and which inputs may wait until then.
+// Belongs here: deadlines and request coalescing. Never here: the work itself (Replica.swift).
 // Source: Architecture.md, "The write path", 3 and 4: requests that come together leave together.
 
 internal import Raft
@@ -7,9 +7,9 @@ internal import Storage
 internal import Synchronization
 
 extension Replica {
-    /// Ends a turn; true if it took so long that the other members have to be heard before the next one.
+    /// Ends a turn; returns true if it took so long that peer messages must be read before the next turn.
     ///
-    /// - Parameter now: the time at its end; all else in the turn went by the time at its beginning.
+    /// - Parameter now: the time at the end of the turn; the rest of the turn used its start time.
     package func endTurn(now: Tick) -> Bool {
         let began = self.now
         let length = now.since(began)
@@ -32,12 +32,12 @@ extension Replica {
         status.receipts.withLock { $0.removeExpired(now: now) }
     }
 
-    /// When `turn` has to be called next even if nothing comes in; nil for never.
+    /// When `turn` must be called next even if no input arrives; nil for never.
     package var nextWake: Tick? {
         guard failure == nil else { return nil }
         let soon = now.advanced(milliseconds: settings.tickMilliseconds)
         let tick = ticks.due(after: node.ticksUntilDue)
-        // What gathers may be waiting outside still.
+        // Coalesced read requests may still be waiting in the inbox.
         let coalescingDeadline = reads.coalescer.until > now ? reads.coalescer.until : nil
         var wake = EarliestDeadline()
         if isWaiting { wake.add(soon) }
@@ -48,11 +48,11 @@ extension Replica {
             return wake.tick
         }
         wake.add(reads.peerWaitDeadline)
-        // What gathers meanwhile wakes nobody. Behind that moment there is a window.
+        // Coalesced writes do not wake the replica, so wake when the next batch may begin.
         if !status.readsLocally, !hasWindow { wake.add(inFlight.nextWindow) }
         if isSingleNode { wake.add(reads.nextRetry) }
-        // What was due in the last turn already could not be begun: a batch has to wait. What it waits for wakes the
-        // replica, or time does.
+        // Overdue background work was blocked in the last turn. Retry after a tick, unless the blocking event wakes the
+        // replica sooner.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
         if !isSingleNode { wake.add(tick) }
         if diskSpace.isFull || diskSpace.isLogFull {
@@ -61,7 +61,7 @@ extension Replica {
         return wake.tick
     }
 
-    /// When the leader has something to do that nobody asks for.
+    /// Returns when the leader's next background work is due.
     private func nextBackgroundWork(of executor: Executor) -> Tick? {
         var due = EarliestDeadline()
         due.add(executor.leases.nextDeadline.map { max($0, background.nextLeaseCheck) })
@@ -71,21 +71,21 @@ extension Replica {
         return due.tick
     }
 
-    /// Whether anything waits to be tried again from time to time.
+    /// Whether any blocked work needs periodic retries.
     private var isWaiting: Bool {
         corruption != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
-            // What is in flight wakes the replica by its commit.
+            // A backlog behind in-flight batches needs no timer: their commit wakes the replica.
             || !backlog.isEmpty && (inFlight.isEmpty || isThrottled)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
     }
 
-    /// Which requests that come now can only wait for those before them.
+    /// The kinds of new requests that could only queue behind earlier ones, and so need not wake the replica.
     ///
-    /// They then gather: larger batches cost less. What they wait for, or at the latest the next tick, wakes
-    /// the replica.
+    /// They accumulate into larger, cheaper batches until the awaited event, or at the latest the next tick.
     package var coalescing: CoalescedRequests {
         if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
-            // A sole voter has no ticks: who keeps a lease alive would wait for a slow disk, and lose it.
+            // A sole voter has no ticks, so a coalesced keepalive would wait for a slow disk and its lease could
+            // expire.
             return status.readsLocally ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }
@@ -95,16 +95,16 @@ extension Replica {
         return .nothing
     }
 
-    /// Whether the end of a save has to wake the replica.
+    /// Whether a completed log save must wake the replica.
     ///
-    /// A leader's own disk is mostly done before enough others have the entries. Then nothing follows from it until
-    /// one of them answers, and it is noted together with that, or at the next heartbeat.
+    /// A leader's own save usually finishes before a quorum has the entries. It then commits nothing, and is processed
+    /// with the next follower response or heartbeat.
     package var awaitsSaves: Bool {
-        // A sole voter has no heartbeats.
+        // A sole voter has no heartbeats that would wake it later.
         status.readsLocally || saves.holdsMessages || awaitsLoads || saves.isFull
             || node.awaitsSave
     }
 
-    /// Whether members wait for entries that have to be read for them.
+    /// Whether followers wait for entries that must first be read from disk.
     private var awaitsLoads: Bool { role.leadership?.deferredReads.isEmpty == false }
 }

@@ -1,78 +1,74 @@
-// Replica.swift: Raft and Storage in the one loop that decides.
-// Belongs here: the loop's state and its inputs. Elsewhere: +Batch (requests into an entry), +Effects (what Raft
-// asks for), +Apply (committed entries), +Forward (requests for the leader), +Reads, +Membership, +Lease, +Handover,
-// +Room, +Damage, +Regression, +Wake, +Invariants, and ../Failover; each value that it keeps has a file of its own.
-// Never here: threads, clocks, sockets (Server/Loops), which hand in ticks, requests and messages.
+// Replica.swift: the single-threaded loop that connects Raft and Storage.
+// Belongs here: the loop's state and inputs. Elsewhere: the extensions Replica+*.swift, here and in ../Failover,
+// ../Lease and ../Memory; the type of each stored property has its own file.
+// Never here: threads, clocks, sockets (Server/Loops), which supply ticks, requests and messages.
 // Source: Architecture.md, "The write path" and what follows it.
 //
 //   request --> backlog --(window)--> batch: SQLite transaction on the tip --> entry --> Raft --> log
-//   saved, commit --> pages published --> events to watches --> answers to callers
+//   saved, commit --> pages published --> events to watches --> responses to callers
 //
-// Invariants: published <= committed <= tip; answers leave only after the commit of the batch they belong to, and
-// after every batch before it; nothing runs in a transaction between two inputs.
+// Invariants: published <= committed <= tip; a response is sent only after its batch and all earlier batches are
+// committed; no transaction stays open between two inputs.
 
 internal import Etcd
 package import Raft
 package import Storage
 
-/// Where the replica's messages go; posted messages reach each loop in order.
+/// The replica's interface to its host; posted messages reach each event loop in order.
 package protocol ReplicaOutput: AnyObject {
-    /// Hands a message to an event loop.
     func post(_ message: LoopMessage, to loop: Int)
-    /// Bytes of events handed to a loop and not yet taken.
+    /// Returns the bytes of events that were posted to a loop and are not yet consumed.
     func eventBytesWaiting(on loop: Int) -> Int
-    /// Bytes of responses handed to a loop and not yet taken.
+    /// Returns the bytes of responses that were posted to a loop and are not yet consumed.
     func responseBytesWaiting(on loop: Int) -> Int
-    /// Sends a message of the consensus core; it may be lost, and may not be delayed by other traffic.
+    /// Sends a Raft message, which may be lost but must not be delayed by other traffic.
     func send(_ message: Message)
-    /// Sends such messages, and hands over what was posted, before the turn ends, which takes long.
+    /// Sends Raft messages and flushes posted messages immediately, in the middle of a long turn.
     func sendAtOnce(_ messages: [Message])
     /// How long this turn has taken so far, and how much of that has passed since the last `sendAtOnce`.
     var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { get }
     /// The processor time of the replica's thread.
     var processorMilliseconds: UInt64 { get }
-    /// Passes requests on to the leader, in order; what can't be sent comes back by `forwardRefused`.
+    /// Forwards requests to the leader in order; requests that cannot be sent are reported by `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], to member: UInt64)
-    /// Answers what another member forwarded.
+    /// Responds to a request that another member forwarded.
     func respond(_ respond: ForwardedResponse, to member: UInt64)
-    /// Breaks the connections with a member once all is sent, so that it learns of it though nothing of it comes.
+    /// Closes the connections to a member after flushing them, so that it notices even in an asymmetric partition.
     func disconnect(_ member: UInt64)
-    /// Answers a member that is about to join.
+    /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
-    /// Begins to fetch what is damaged from a member; false if that is under way, or was tried a moment ago.
+    /// Starts fetching corrupt pages from a member; returns false if a repair is running or was attempted recently.
     func repair(_ corruption: Corruption, from member: UInt64) -> Bool
-    /// Begins to fetch a snapshot from a member, unless one is being fetched.
+    /// Starts fetching a snapshot from a member, unless a fetch is already running.
     func fetchSnapshot(from member: UInt64)
-    /// The same, if that snapshot has an entry; otherwise `snapshotUseless` follows.
+    /// Fetches a member's snapshot only if it includes entry `index`; otherwise `snapshotUseless` is reported.
     func fetchSnapshot(from member: UInt64, reaching index: UInt64)
-    /// Says something an operator should read.
+    /// Reports an event to the operator.
     func report(_ event: ReplicaEvent)
-    /// Says what it does, for whoever measures it.
+    /// Records an activity for metrics.
     func note(_ activity: ReplicaActivity)
 }
 
 extension ReplicaOutput {
-    /// Where a loop takes its messages at once, none wait.
+    /// The default suits hosts whose loops consume messages immediately.
     func responseBytesWaiting(on loop: Int) -> Int { 0 }
 
-    /// Nobody measures.
     func note(_ activity: ReplicaActivity) {}
 }
 
 /// Requests that need not wake the replica.
 package enum CoalescedRequests {
     case nothing
-    /// Questions for a read index, until so many reads have begun since the start: one question is under way, or they
-    /// are about to share the next.
+    /// Read index requests, until `readsBegun` reaches `until`; they will share the next read index.
     case reads(until: Int)
-    /// What goes through the log.
+    /// Requests that go through the log.
     case writes
     case everything
 
     /// - Parameters:
-    ///   - isForReadsOnly: whether such questions are all that waits.
-    ///   - isForLogOnly: whether all that waits goes through the log.
-    ///   - readsBegun: linearizable reads that clients have begun since the start.
+    ///   - isForReadsOnly: whether all waiting requests are read index requests.
+    ///   - isForLogOnly: whether all waiting requests go through the log.
+    ///   - readsBegun: the number of linearizable reads begun since startup.
     package func holds(isForReadsOnly: Bool, isForLogOnly: Bool, readsBegun: Int) -> Bool {
         switch self {
         case .nothing: false
@@ -83,7 +79,7 @@ package enum CoalescedRequests {
     }
 }
 
-/// One member: its part in the agreement, its store, and the requests between them.
+/// One member's Raft node and store, and the processing of requests between them.
 ///
 /// Confined to the replica loop: one thread, or the simulator.
 package final class Replica {
@@ -92,61 +88,57 @@ package final class Replica {
     let pages: PageStore
     let status: SharedStatus
     let output: any ReplicaOutput
-    /// Told, by the member that led, of each lease whose time was over, once that is committed; nil if nobody asks.
+    /// Called on the leader for each expired lease, once the expiry is committed; nil if there is no observer.
     package var leaseExpired: ((LeaseExpiry) -> Void)?
     var node: RaftNode
 
-    /// Whether this member leads or follows, and what it needs for that alone.
     var role = ReplicaRole.follower(FollowerState())
-    /// The writer and what runs on it; only while this member leads.
+    /// The writer connection and its executor; nil unless this member leads.
     var tip: Tip? {
         guard case .leader(let leadership) = role else { return nil }
         return leadership.tip
     }
-    /// When the writer's cache is emptied next.
     var nextCacheRelease = Tick(milliseconds: 0)
     #if SIMULATION
-        /// The writer's connection from the leadership before, where `ServerBug.staleCache` keeps it.
+        /// The writer connection of the previous leadership, which only `ServerBug.staleCache` keeps.
         var keptWriter: Connection?
     #endif
-    /// Requests that wait for a place in a batch, or for the way to the leader.
+    /// Requests that wait to be executed in a batch or forwarded to the leader.
     var backlog = RequestQueue()
     /// Lists of leases, and of their keys, that this leader has yet to serve.
     var leaseLists = RequestQueue()
-    /// Batches that wait for their commit, and the answers that leave with it.
+    /// Batches that wait for their commit, with their responses.
     var inFlight = BatchesInFlight()
     /// The first committed entry of a batch whose last part is not committed yet.
     var firstHeldPart: LogIndex?
-    /// Saves that the log was asked for, and the messages that wait for them.
+    /// Unfinished log saves, and the messages that wait for them.
     var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestRequestedAt }
     }
-    /// Since when this member has not got on, if anything keeps it.
     var stallDetector = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
-    /// Requests of this member's own clients that it has begun as a leader and not answered; never iterated.
+    /// Local clients' requests that this member started as leader and has not responded to; never iterated.
     var begunCalls: [CallTicket: ReplicaRequest] = [:]
     var publishedMembers: PublishedMembers
-    /// Logs that went backwards.
+    /// Tracks logs that have lost acknowledged entries.
     var regression = LogRegression()
-    /// Takes no part in elections, nor in anything that others send.
+    /// While true, this member does not campaign and ignores all Raft messages.
     private var awaitsBootstrapQuorum: Bool
-    /// What of the database is damaged, and how far its repair is.
+    /// The known database corruption and the progress of its repair.
     var repair = Repair()
     var transfers = LeadershipTransfers()
-    /// The committed state, for what this member reads itself.
+    /// The replica's own reader of the committed state.
     let store: LoopStore
-    /// What the event loops know of the store.
+    /// The state that has been announced to the event loops.
     var publication: Publication
     var background: BackgroundWork
-    /// Set when the store can't go on; nothing is done any more.
+    /// The fatal storage error, if any; once it is set, the replica does no more work.
     private(set) var failure: StorageError?
     package var now = Tick(milliseconds: 0)
-    /// Those of the core.
     private(set) var ticks: RaftTicker
     var diskSpace: ClusterDiskSpace
-    /// What versions of pages take of the memory.
+    /// Tracks the memory used by page versions.
     let pageMemory: PageMemory
     /// The memory limits and free disk space of the other members.
     var capacity: ClusterCapacity
@@ -158,7 +150,7 @@ package final class Replica {
     var repeatedPages: [UInt32] = []
     /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
     var revisionClock: RevisionClock
-    /// Tells when the quota comes near.
+    /// Warns when usage approaches the quota.
     var quotaMonitor = QuotaMonitor()
 
     package init(
@@ -189,19 +181,19 @@ package final class Replica {
         status.note(last: node.last)
         status.acceptedFormat = settings.executor.acceptedFormat
         status.learnersServe = settings.hasAutomaticMembership
-        // Followers too: an entry may change thousands of pages, and its leader needs a quorum that it hears from.
+        // Also on followers: applying an entry may load thousands of pages, while the leader must hear from a quorum.
         pages.whileLoading = { [weak self] in self?.sendHeartbeats() }
         pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
     }
 
     // MARK: inputs
 
-    /// Begins: a sole voter campaigns at once.
+    /// Starts the replica; a sole voter campaigns immediately.
     package func start(now: Tick) {
         self.now = now
         ticks.start(now: now)
         background.start(now: now)
-        // The first read of all: once it may be served, so may everybody's.
+        // An initial linearizable read: once it may be served, the member is ready to serve clients.
         reads.add(.reader(.replica))
         guarded { () throws(StorageError) in
             try noteRestored()
@@ -210,9 +202,9 @@ package final class Replica {
         turn(now: now)
     }
 
-    /// Takes requests from event loops and from other members; those that are too many are refused.
+    /// Accepts requests from event loops and other members, and refuses those that exceed the queue's limits.
     ///
-    /// - Parameter now: the time they came; a keep-alive counts from then on.
+    /// - Parameter now: the arrival time, from which a keepalive's TTL counts.
     package func enqueue(_ requests: [ReplicaRequest], now: Tick) {
         self.now = max(self.now, now)
         let isQueuedWhole =
@@ -231,9 +223,9 @@ package final class Replica {
         }
     }
 
-    /// A message of another member's core came.
+    /// Handles a Raft message from another member.
     ///
-    /// - Parameter stamp: what came with it; nil if nothing did.
+    /// - Parameter stamp: the sender's metadata that came with the message, if any.
     package func received(_ message: Message, stamp: SenderStamp? = nil) {
         guard !awaitsBootstrapQuorum, isSameIncarnation(message.from, stamp?.incarnation ?? 0) else { return }
         if let stamp {
@@ -245,7 +237,7 @@ package final class Replica {
             }
         }
         guard checkRegression(message, stamp: stamp) else { return }
-        // Nothing else brings entries, and to ask the core that takes a copy of it.
+        // Only appends carry entries, and the check copies the `RaftNode`, so skip it for other messages.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
@@ -255,10 +247,10 @@ package final class Replica {
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
     }
 
-    /// A quorum of initial members is known: this one may take part.
+    /// Lets this member take part in Raft, now that a quorum of initial members is confirmed.
     package func bootstrapConfirmed() { awaitsBootstrapQuorum = false }
 
-    /// The log has saved everything up to a ticket.
+    /// Handles the completion of all log saves up to a ticket.
     package func saved(through ticket: LogTicket) {
         guard let number = saves.finish(through: ticket) else { return }
         while let messages = saves.takeMessages(through: number) {
@@ -267,12 +259,12 @@ package final class Replica {
         guarded { () throws(StorageError) in try perform(node.step(.saved(number))) }
     }
 
-    /// The log can't save any more: a write or a sync failed, and is never retried.
+    /// Stops the replica after a failed log write or sync, which is never retried.
     package func logFailed(_ error: StorageError) {
         stop(error)
     }
 
-    /// The log on disk begins later than before.
+    /// Notifies Raft that the entries before `first` were removed from the log on disk.
     package func logReleased(before first: UInt64) {
         guard first > 1, LogIndex(first - 1) <= node.applied else { return }
         guarded { () throws(StorageError) in
@@ -280,17 +272,17 @@ package final class Replica {
         }
     }
 
-    /// Passes time on, carries out what waits, and does what is due.
+    /// Advances time, executes waiting requests, and runs the work that is due.
     package func turn(now: Tick) {
         self.now = now
         guard failure == nil else { return failBacklog() }
         #if SIMULATION
-            // There is a turn in this very millisecond every few seconds.
+            // Every few seconds, a turn happens to start on exactly this millisecond.
             if ServerBug.stopsForNothing.isPlanted, now.milliseconds % 1000 == 0 {
                 return stop(.busy(what: "nothing"))
             }
         #endif
-        // Followers too, whenever something wakes them: the next leader needs what they have seen.
+        // Followers sample too, whenever they wake, because the next leader needs the samples for auto-compaction.
         background.sampleRevision(now: now, revision: publication.revision)
         guarded { () throws(StorageError) in
             try advanceTicks()
@@ -313,10 +305,10 @@ package final class Replica {
         status.pendingProposals = backlog.callCount + forwards.count + inFlight.callCount
     }
 
-    /// Notes the time before anything that came is dealt with.
+    /// Updates the time before any input is processed.
     ///
-    /// Ticks that only count are made up for here. One that would have an effect comes after the messages that
-    /// are waiting (`turn`): a heartbeat that is here already means that the leader lives.
+    /// Only ticks without an effect are caught up here. A tick that would have an effect runs in `turn`, after the
+    /// waiting messages, because a heartbeat that has already arrived shows that the leader is alive.
     package func beginTurn(now: Tick) {
         self.now = max(self.now, now)
         guard ticks.areDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
@@ -326,17 +318,17 @@ package final class Replica {
     private func advanceTicks() throws(StorageError) {
         ticks.dropMissedTicks(now: now)
         while ticks.take(now: now) {
-            // A sole leader's ticks decide nothing; skipping them keeps an idle member asleep.
+            // A single node's ticks have no effect; skipping them lets an idle member sleep.
             if !isSingleNode, !awaitsBootstrapQuorum { try perform(node.step(.tick)) }
         }
     }
 
-    /// Whether there is nobody to talk to.
+    /// Whether this member leads a cluster that has no other voters or learners.
     package var isSingleNode: Bool { status.readsLocally && node.membership.learners.isEmpty }
 
     // MARK: requests
 
-    /// Answers a request that needs no log entry, and lets others wait.
+    /// Handles a request that needs no log entry, and queues any other request.
     func accept(_ request: ReplicaRequest) {
         guard failure == nil else { return reject(request.origin) }
         if case .member(let member, _) = request.origin, request.sent.term > 0 {
@@ -355,12 +347,12 @@ package final class Replica {
             guard let tip else { return queue(request) }
             tip.executor.logins.renew(login.digest.array, now: now)
             deliver(.message([]), to: request.origin)
-        // All that goes through the log.
+        // Requests that go through the log.
         default: queue(request)
         }
     }
 
-    /// Lets a request wait for a batch, or for the way to the leader.
+    /// Queues a request to be executed in a batch or forwarded to the leader.
     func queue(_ request: ReplicaRequest) {
         if tip == nil, case .member = request.origin { return refuse(request.origin) }
         if !backlog.admit(request, deadline: requestDeadline) {
@@ -378,14 +370,11 @@ package final class Replica {
         if wants { output.post(.subscribed(revision: publication.revision), to: loop) }
     }
 
-    /// Tells whoever waits how a request ended.
     func fail(_ origin: RequestOrigin, _ error: EtcdError) {
         deliver(.failure(error.status), to: origin)
     }
 
-    /// Hands an answer out.
-    ///
-    /// - Parameter index: the last entry that it rests on, which is published.
+    /// - Parameter index: the last entry that the response depends on, which is already published.
     func post(_ response: ProposedBatch.Response, dependingOn index: UInt64) {
         switch response.content {
         case .outcome(let outcome): deliver(outcome, to: response.origin, dependingOn: index)
@@ -395,9 +384,9 @@ package final class Replica {
         }
     }
 
-    /// Hands over what became of a request: there is no other way out.
+    /// Sends a request's outcome to its origin; every response leaves the replica through this function.
     ///
-    /// - Parameter index: the last entry that it rests on; 0 if it rests on none.
+    /// - Parameter index: the last entry that the outcome depends on; 0 for none.
     func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0) {
         checkResponse(dependingOn: index)
         switch origin {
@@ -419,9 +408,9 @@ package final class Replica {
         }
     }
 
-    // MARK: errors that end the store
+    // MARK: fatal storage errors
 
-    /// Runs a piece of the loop; an error that gets out of it ends the store.
+    /// Runs `body` unless the replica has stopped, and stops the replica if `body` throws.
     func guarded(_ body: () throws(StorageError) -> Void) {
         guard failure == nil else { return }
         do throws(StorageError) {
@@ -437,12 +426,12 @@ package final class Replica {
         status.noteFailure(of: settings.identity.memberID, now: now)
         output.report(.stopped(error))
         for response in inFlight.takeResponses() {
-            // The others may commit it all the same, and only this member stops.
+            // The outcome is unknown: only this member stops, and the other members may still commit the batch.
             fail(response.origin, response.origin.isCall ? .stopped : .timeoutLeaderFailure)
         }
         for origin in forwards.removeAll() { fail(origin, .stopped) }
         while let request = role.leadership?.takePostponed() { reject(request.origin) }
-        // Questions, which may be asked twice.
+        // These are read-only queries, which are safe to retry.
         for waiter in reads.removeAll() { reject(waiter.origin) }
         for waiter in background.stopLeading() { reject(waiter.origin) }
         failBacklog()

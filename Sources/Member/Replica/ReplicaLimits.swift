@@ -1,25 +1,22 @@
-// ReplicaLimits.swift: the bounds of the replica and of what it hands to event loops.
-// Belongs here: numbers with the sum that justifies them. Never here: user settings (Settings).
+// ReplicaLimits.swift: the limits of the replica and of its output to event loops.
+// Belongs here: constants and the arithmetic that justifies them. Never here: user settings (Settings).
 
 internal import Storage
 
 package enum ReplicaLimits {
-    /// Changes one request may make: the room for sub-revisions.
+    /// Key changes per request, limited by the range of sub-revisions.
     static let changesPerRequestMax = PackedRevision.changesPerRequestMax
 
-    /// Requests carried out in one batch: at about 6 us each, a batch holds the loop for 3 ms at most.
+    /// Requests per batch: at about 6 us each, a batch blocks the loop for at most 3 ms.
     static let requestsPerBatchMax = 512
     /// Request bytes in one batch: one entry stays below a few MiB, whatever its requests hold.
     static let bytesPerBatchMax = 4 << 20
-    /// Changes of keys after which a batch takes no further request, and the replica's turn no further batch; what is
-    /// read counts too, as below.
+    /// Key changes after which a batch takes no further request, and a turn starts no further batch.
     ///
-    /// At about 6 us each they hold the loop for 60 ms.
-    ///
-    /// The leader's own work in a batch has the same share once more; a step of compaction removes no more than that.
+    /// At about 6 us each, they block the loop for 60 ms. Reads count as equivalent changes (`BatchWork`). Background
+    /// work in a batch, including a step of compaction, has a separate budget of the same size.
     package static let changesPerBatchMax = 10_000
-    /// Work after which a leader sends heartbeats in the middle of a batch: 6 ms, and far below the failure detector's
-    /// timeout on a host that greedy clients overload.
+    /// Work (about 6 ms) between heartbeats within a batch; far below the failover timeout even on an overloaded host.
     static let changesPerHeartbeat = 1000
     /// The time within a turn after which heartbeats are sent, however little work was counted.
     static let heartbeatGapMillisecondsMax: UInt64 = 20
@@ -27,167 +24,163 @@ package enum ReplicaLimits {
     static let batchMillisecondsMax: UInt64 = 150
     /// The time per turn after which no further list of leases or of their keys begins.
     static let leaseListMillisecondsMax: UInt64 = 20
-    /// Steps of `KeyReader.work`, and bytes of answers, that take as long as a change.
+    /// Steps of `KeyReader.work`, and response bytes, that take as long as one key change.
     static let readStepsPerChange = 128
     static let responseBytesPerChange = 1024
-    /// Changes that take as long as reading a page from the database file at a millisecond or so, as after a start of
-    /// the machine.
+    /// The cost, in key changes, of reading an uncached page from the database file: about 1 ms, as after a reboot.
     ///
-    /// So a batch ends after 100 pages. Followers need the same pages, one by one too.
+    /// A batch therefore ends after 100 pages. Followers have to load the same pages, also one at a time.
     static let changesPerPageLoad = 100
-    /// The same where the system has the file in memory: a page takes 10 us or so.
+    /// The cost, in key changes, of reading a page that the operating system has cached: about 10 us.
     ///
-    /// Then a batch may read 1,000 pages, about two for each request: else there were no more than 100 puts to keys far
-    /// apart for each sync. Should they come from the disk after all, one batch takes a second, the next reads 100.
+    /// A batch may then read 1,000 pages, about two per request; otherwise each sync would cover at most 100 puts to
+    /// scattered keys. If the pages turn out to be uncached, one batch takes a second and the next reads only 100.
     static let changesPerQuickPageLoad = 10
-    /// The system is taken to have it there after a turn in which as many pages came in each millisecond, whatever else
-    /// took time.
+    /// The file is assumed to be cached after a turn that averaged at least this many page loads per millisecond.
     static let quickPageLoadsPerMillisecond: UInt64 = 10
-    /// Pages below which a turn tells nothing: it is measured in whole milliseconds.
+    /// Turns with fewer page loads are not sampled, because turns are measured in whole milliseconds.
     static let sampledPageLoadsMin = 50
-    /// A deletion counts as one more change for each of these bytes of its key.
+    /// A deletion counts as one extra change for every this many bytes of its key.
     ///
-    /// The log has to hold the key, and where it is long its whole row of the key index as well.
+    /// The log has to hold the key and, for a long key, its whole row of the key index as well.
     static let keyBytesPerChange = 128
-    /// The greatest request, in bytes: an entry with a value of that size, and what belongs to it, fits into the log.
+    /// The maximum request size: an entry with a value of this size, plus overhead, fits into the log.
     package static let requestBytesMax =
         Storage.LogLimits.payloadBytesMax(segmentBytes: Storage.LogLimits.segmentBytes) - 1 << 20
-    /// Batches that may wait for their commit where others vote.
+    /// Batches that may wait for their commit in a cluster with several voters.
     ///
-    /// Few, so that under load batches grow and each costs less: of 512 requests each, that many in one round
-    /// trip of 10 ms are 200,000 a second.
+    /// The limit is low so that batches grow under load, which lowers the cost per request. Its 1,024 requests per
+    /// round trip of 10 ms allow about 100,000 requests per second.
     static let batchesInFlightMax = 2
-    /// The same where the others are far away: a further one begins so long after the last, in milliseconds, for what
-    /// came meanwhile would else wait for a round trip before its own.
+    /// The limit when the quorum is distant: an extra batch may begin `extraBatchDelayMilliseconds` after the last, so
+    /// that new requests need not wait for a whole round trip before their own.
     static let batchesInFlightHighLatencyMax = 16
     static let extraBatchDelayMilliseconds: UInt64 = 20
-    /// The same for a sole voter, who waits for its own disk alone: one is being synced, one is next, and
-    /// what comes meanwhile gathers, since a batch costs more than the requests in it.
+    /// The limit for a sole voter: one batch is being synced, one is next, and later requests accumulate, because a
+    /// batch's fixed cost exceeds that of its requests.
     static let batchesInFlightSoleVoterMax = 2
 
-    /// Entry bytes that wait for their commit, above which no batch is begun; and those that wait for this disk,
-    /// above which no entries of a leader are taken either.
+    /// Uncommitted entry bytes above which a leader starts no batch, and unsaved bytes above which a follower accepts
+    /// no entries.
     static let bytesInFlightMax = 32 << 20
-    /// What log and consensus core take on: the above, and one more batch of the largest kind.
+    /// The queue limit of the log and of Raft: `bytesInFlightMax` plus one batch of the maximum size.
     static let logQueueBytesMax = 256 << 20
-    /// Bytes of the keys that one request may delete: the log has each of them up to twice.
+    /// Bytes of keys that one request may delete; the log holds each key up to twice.
     static let deletedKeyBytesMax = 96 << 20
 
-    /// Bytes of changed pages that no checkpoint has written yet, above which batches are begun only so often.
+    /// Bytes of changed pages awaiting a checkpoint, above which batches are throttled.
     ///
-    /// In milliseconds: 4 MiB of requests each then are less than a disk takes. Unless each change is to a page of its
-    /// own: so the pause doubles with each 64 MiB more, up to 1.6 s. They stop only at `MemoryBudget.versionBytes`.
+    /// One batch of 4 MiB per pause is less than a disk can write, unless every change touches a different page. The
+    /// pause therefore doubles with each further 64 MiB, up to 1.6 s. Batches stop only at `MemoryBudget.versionBytes`.
     static let overlayBytesMax = 160 << 20
     static let overlayPauseMilliseconds: UInt64 = 100
     static let overlayShift = 26
     static let overlayDoublingsMax = 4
 
-    /// Room in the log that is kept for a batch and what follows from it, once the disk is full.
+    /// Log space that is reserved for one batch and the writes that follow from it, in case the disk fills up.
     static let preparedBytesMin = 8 << 20
-    /// What of it has to be left behind a batch: for its frame, and for votes.
+    /// The part of that reserve that must remain after a batch, for its frame and for votes.
     static let preparedBytesBehindBatch = 1 << 20
 
-    /// Requests that may wait to be carried out; beyond, they are refused as too many (G14).
+    /// Requests that may wait for execution; the excess is refused as "too many requests" (G14).
     package static let queuedRequestsMax = 20_000
-    /// What requests that wait may cost in bytes, in the inbox and in the replica each.
+    /// Bytes of waiting requests; the limit applies separately to the inbox and to the replica's backlog.
     package static let queuedBytesMax = 64 << 20
-    /// Places beyond both for requests that keep the cluster alive; see `RequestKind.isHighPriority`.
+    /// Extra queue capacity for high-priority requests; see `RequestKind.isHighPriority`.
     static let highPriorityRequestsReserve = 8_000
     static let highPriorityBytesReserve = 32 << 20
-    /// The part of them that other requests may use too, if their connection has little waiting.
+    /// The part of the high-priority reserve that is also open to requests from lightly loaded connections.
     ///
-    /// A client that does not wait for its answers may fill the queue: all others would be refused.
+    /// Otherwise one pipelining client could fill the queue and get all other clients refused.
     static let lightLoadRequestsReserve = 4_000
     static let lightLoadBytesReserve = 16 << 20
-    /// A connection that has as much waiting, an eighth of that, has no use of them.
+    /// A connection with this much waiting, an eighth of the light-load reserve, may not use that reserve.
     static let lightLoadRequestsMax = 500
     static let lightLoadBytesMax = 2 << 20
     /// Requests of one connection that may wait before its further ones count as a burst.
     static let burstRequestsMin = 8
-    /// The same for its keepalives, and the part of `highPriorityRequestsReserve` that such bursts may use.
+    /// The burst threshold for keepalives, and the part of `highPriorityRequestsReserve` that their bursts may use.
     static let burstKeepAlivesMin = 64
     static let keepAliveBurstsReserve = 3_000
-    /// What a request takes in memory beside its encoded bytes.
+    /// The memory that a request uses besides its encoded bytes.
     static let requestOverheadBytes = 256
     /// Alarms above which clients can raise no more; every status response lists them all.
     static let alarmsMax = 256
-    /// Changes of the members that may wait for the one before them.
+    /// Membership changes that may wait for the previous change to commit.
     package static let postponedRequestsMax = 64
 
-    /// Bytes of other members' messages that may wait; beyond, they are dropped as if lost on the way.
+    /// Bytes of peer messages that may wait; the excess is dropped, as if the network had lost it.
     package static let messageBytesMax = 64 << 20
-    /// Requests forwarded to the leader and not answered; the rest waits here, under the bound above.
+    /// Forwarded requests that may await the current leader's response; further requests stay in the backlog.
     static let forwardedRequestsMax = 8192
-    /// The same with those that former leaders have not answered: one that is stalled may never do so.
+    /// The limit including requests to former leaders, which may be stalled and never respond.
     static let forwardedToAllMax = 2 * forwardedRequestsMax
-    /// What they may cost in bytes.
+    /// Bytes of all forwarded requests and held responses.
     static let forwardedBytesMax = 64 << 20
-    /// What those without an answer may cost: what keeps leases alive stands behind them on a slow way.
+    /// Bytes that may await the current leader's response; small, because keepalives queue behind them on a slow link.
     static let forwardedUnacknowledgedBytesMax = 4 << 20
-    /// Places beyond both for requests that keep the cluster alive.
+    /// Extra forwarding slots for high-priority and light requests.
     static let forwardedHighPriorityReserve = 1024
-    /// Rounds of read indexes under way at once; what comes meanwhile shares the next one.
+    /// Read index rounds in flight; later reads share the next round.
     static let readRoundsMax = 1
-    /// Frames of forwarded requests without any answer; what comes meanwhile shares the next one.
+    /// Frames of forwarded requests that have no response yet; later requests share the next frame.
     static let forwardedFramesMax = 2
-    /// A frame without any answer for so long holds up the next no more, in milliseconds.
+    /// The time after which a frame without a response no longer delays the next frame.
     static let forwardedFrameTimeoutMilliseconds: UInt64 = 25
-    /// Heartbeats after which nobody waits any more for what a former leader took, unless the log will decide it.
+    /// Heartbeat intervals to wait for a former leader's response, unless the log will show the request's outcome.
     static let formerLeaderHeartbeats: UInt64 = 3
     /// Bytes of responses in the receipts of one entry: two values of the maximum default size.
     static let receiptBytesPerEntryMax = 3 << 20
     /// Bytes of entries and receipts in one message, whose frame may have 20 MiB.
     static let appendBytesWithReceiptsMax = 39 << 19
-    /// A leader's own reads wait so long for the questions of other members, if there was one within that time; in
-    /// milliseconds.
+    /// How long a leader's reads wait to be confirmed by peers' read index requests, if one came as recently as this.
     static let peerRequestWaitMilliseconds: UInt64 = 4
-    /// If that was in vain they ask by heartbeats for so long.
+    /// After such a wait times out, the leader confirms its reads with heartbeats for this long.
     static let peerRequestBackoffMilliseconds: UInt64 = 100
-    /// After this a read index is asked for anew, as its question or answer was lost; in milliseconds.
+    /// The time after which a read index request is presumed lost and is retried.
     ///
-    /// Each time in a row it is twice as long, for the answer may only be slow.
+    /// It doubles with each consecutive retry, because the response may merely be slow.
     static let readRetryMilliseconds: UInt64 = 500
     static let readRetryMillisecondsMax: UInt64 = 4_000
 
     /// Groups of fewer requests never wait for more (`Coalescer`).
     static let coalescingMin = 8
-    /// The longest that a group waits for more, in milliseconds; on average half of it.
+    /// The maximum time that a group waits for more requests; the average wait is half of it.
     static let coalescingMilliseconds: UInt64 = 3
 
-    /// Bytes of events handed to one event loop and not yet taken; beyond, it reads them from the store.
+    /// Bytes of unconsumed events per event loop; beyond this, the loop reads the events from the store.
     static let eventBytesPerLoopMax = 32 << 20
 
-    /// Expired leases revoked in one batch, and batches' worth of them a second (L6).
+    /// Expired leases revoked in one batch (L6).
     static let expiredLeasesPerBatchMax = 500
-    /// How often leases are looked at while some are due, in milliseconds (L6).
+    /// The interval between expiry checks while some leases are due (L6).
     static let leaseCheckMilliseconds: UInt64 = 500
     /// How often a leader empties SQLite's cache.
     static let cacheReleaseMilliseconds: UInt64 = 5000
-    /// A turn that takes so long, in milliseconds, is allowed for: nobody was heard meanwhile (`Replica.end`).
+    /// A turn of this length counts as a stall in which no peer or client was heard (`Replica.endTurn`).
     static let longTurnMilliseconds: UInt64 = 100
-    /// The pause after a batch with the leader's own work that failed, in milliseconds: it may be the work.
+    /// The pause after a failed batch that included background work, which may have caused the failure.
     ///
-    /// Work that has to wait for something else is looked at again as often.
+    /// Blocked background work is also retried at this interval.
     static let failedWorkPauseMilliseconds: UInt64 = 200
-    /// A step of compaction that came to nothing is halved, down to this: so much fits into any entry.
+    /// A failed step of compaction is halved, down to this size, which fits into any entry.
     static let revisionsPerReducedStepMin = 100
-    /// Changes by which an expired lease ends in one revision, if its batch has to fit into one entry.
+    /// Changes per revision when a lease expires and its batch has to fit into one entry.
     ///
-    /// Others that expire with it may have made nearly `changesPerBatchMax` before. An entry has 16 MiB: that is room
-    /// for 50,000 changes of 300 bytes, the most that a deletion takes, and for a step of compaction.
+    /// Other leases in the batch may already have made nearly `changesPerBatchMax` changes. An entry of 16 MiB holds
+    /// 50,000 deletions at their maximum of 300 bytes each, plus a step of compaction.
     static let changesPerExpiryMax = 40_000
-    /// Leases longer than this have their remaining time written down (L11), in seconds.
+    /// Leases with a longer TTL, in seconds, have their remaining time checkpointed (L11).
     static let leaseCheckpointTTLMin: Int64 = 300
-    /// How often remaining times are written down (L11), in milliseconds.
+    /// The interval between lease checkpoints (L11).
     static let leaseCheckpointMilliseconds: UInt64 = 300_000
-    /// Leases written down in one batch.
     static let leaseCheckpointsPerBatchMax = 1000
 
     /// Free pages of the database that are always left for reuse.
     static let freePagesKept: Int64 = 1024
-    /// The part of the file that may be free, unless the file is nearly as large as the quota, or the disk is full: a
-    /// store that shrinks and grows in turn would move pages for nothing.
+    /// A quarter of the file may stay free, unless the file is near the quota or the disk is full; otherwise a store
+    /// that alternately shrinks and grows would move pages needlessly.
     static let freePagesKeptDivisor: Int64 = 4
-    /// By so much the pause after a step of compaction is shorter that ended early for the pages it had to read.
+    /// Divides the pause after a step of compaction that ended early because it had to load too many pages.
     static let shortStepPauseDivisor: UInt64 = 10
 }

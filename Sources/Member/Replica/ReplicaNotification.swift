@@ -7,38 +7,37 @@ package import Storage
 /// A notification to the replica from a thread other than the event loops.
 package enum ReplicaNotification: Sendable {
     case saved(LogTicket)
-    /// The log waits for space.
+    /// The log is waiting for disk space.
     case logFull
     case logFailed(StorageError)
-    /// The log begins with this entry now.
+    /// The entries before this index were removed from the log.
     case logReleased(before: UInt64)
-    /// What another member's core says.
+    /// A Raft message from another member.
     case message(Message, stamp: SenderStamp)
-    /// The leader's answers to what was forwarded.
+    /// The leader's responses to forwarded requests.
     case responses([ForwardedResponse])
-    /// A connection for a member's messages stands, or broke.
+    /// A member's Raft connection was established, or broke.
     case connected(UInt64)
     case disconnected(UInt64)
-    /// A member has made such a connection, and its log ended with this entry then.
+    /// A member has opened its Raft connection and reported its last log index.
     case peerReportedLog(UInt64, lastIndex: UInt64)
-    /// The connection for requests to a member stands, broke, or did not take these requests.
+    /// The forwarding connection to a member was established, broke, or refused the requests with these sequences.
     case forwardReady(UInt64, checksTerm: Bool)
     case forwardLost(UInt64)
     case forwardRefused([UInt64])
-    /// The other initial members are founding too.
+    /// A quorum of the initial members is known to be bootstrapping too.
     case bootstrapConfirmed
-    /// Reading found something of the database damaged.
+    /// A read found corruption in the database.
     case corrupt(StorageError)
-    /// Of the pages of the database file that were bad, these are whole again, and those are not.
+    /// A repair finished, with the repaired pages and the pages that are still corrupt.
     case repaired(Set<UInt32>, remaining: [UInt32])
-    /// The process is about to stop: somebody else should lead.
+    /// The process is about to stop, so leadership should be transferred.
     case leave
-    /// A snapshot did not reach the entry for which it was wanted, and was not fetched.
+    /// A snapshot was not fetched because it did not include the required entry.
     case snapshotUseless
 }
 
 extension Replica {
-    /// Takes one piece of news.
     package func take(_ item: ReplicaNotification, now: Tick) {
         self.now = max(self.now, now)
         switch item {
@@ -65,7 +64,6 @@ extension Replica {
 }
 
 extension ReplicaNotification {
-    /// What the log's writer says.
     package init(_ report: LogReport) {
         switch report {
         case .saved(let ticket): self = .saved(ticket)

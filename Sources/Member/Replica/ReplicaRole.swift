@@ -1,18 +1,17 @@
 // ReplicaRole.swift: a member's role in its cluster, follower or leader.
 // Belongs here: the two roles and the state of each. Never here: leader election (Raft).
 
-/// What a member does, with what it needs for that alone.
 enum ReplicaRole {
     case follower(FollowerState)
     case leader(Leadership)
 
-    /// The leadership of this member; nil while it follows.
+    /// The leader's state; nil on a follower.
     var leadership: Leadership? {
         get {
             guard case .leader(let leadership) = self else { return nil }
             return leadership
         }
-        // Moved out of the enum meanwhile: else each change would copy what is changed.
+        // Move the value out of the enum during the mutation, to avoid copy-on-write.
         _modify {
             var own = leadership
             if own != nil { self = .follower(FollowerState()) }
@@ -21,13 +20,13 @@ enum ReplicaRole {
         }
     }
 
-    /// What this member knows as a follower; nil while it leads.
+    /// The follower's state; nil on a leader.
     var followerState: FollowerState? {
         get {
             guard case .follower(let followerState) = self else { return nil }
             return followerState
         }
-        // Two numbers: copied sooner than moved. Nil comes back from each change that found a leader.
+        // The state is small, so copying is cheaper than moving. Optional chaining on a leader writes back nil.
         set { if let newValue { self = .follower(newValue) } }
     }
 }

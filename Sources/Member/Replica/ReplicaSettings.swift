@@ -1,23 +1,22 @@
-// ReplicaSettings.swift: what a replica is started with.
+// ReplicaSettings.swift: the configuration of a replica.
 // Belongs here: settings and their defaults. Never here: flags (Settings), bounds (ReplicaLimits.swift).
 
 internal import Raft
 package import Storage
 
-/// Settings of the replica.
 package struct ReplicaSettings: Sendable {
     var identity: Identity
     package var executor: ExecutorSettings
     package var electionTimeoutMilliseconds: UInt64
     package var heartbeatMilliseconds: UInt64
-    /// Whether members replace a leader that all of them miss for two and a half heartbeats, and a leader that misses
-    /// its quorum for so long resigns; else both wait for the election timeout.
+    /// Whether a leader is replaced, or steps down, after 2.5 heartbeat intervals without contact with a quorum, rather
+    /// than after the election timeout.
     package var fastFailover = true
-    /// Another threshold for that; 0 for none.
+    /// Overrides the fast failover threshold; 0 for the default.
     package var failoverTimeoutMilliseconds: UInt64 = 0
-    /// Makes a failure detector that replaces those rules; only the simulator and the lab set it.
+    /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Reads the clocks with which revisions are labeled and nothing is decided; nil records no times.
+    /// Reads the clocks that timestamp revisions and affect no decision; nil records no times.
     package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
@@ -27,30 +26,30 @@ package struct ReplicaSettings: Sendable {
     package var loopCount: Int
     /// Bytes of page versions in memory at which no batch is begun and no entry is accepted.
     var overlayBytesMax: Int
-    /// What caches and buffers may take; set by `keep(to:)`.
+    /// The memory budget of caches and buffers; set by `keep(to:)`.
     package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
-    /// Bytes at which a batch is split, if that is less than half of what the log takes; lower in the simulator only.
+    /// Bytes at which a batch is split, if below half of the log's maximum payload; only the simulator lowers it.
     var partBytesMax = Int.max
     /// How long requests that wait for a leader are kept (G8).
     package var requestTimeoutMilliseconds: UInt64
     /// Seeds election jitter and lease ids; differs between starts.
     package var seed: UInt64
-    /// What a cluster that begins with this member is told from others by (`MetaTable.Name.incarnation`).
+    /// The incarnation for a cluster that this member bootstraps (`MetaTable.Name.incarnation`).
     ///
-    /// No other number may lead to it: members prove with it that they have the cluster's data.
+    /// It must not be derivable from any other value, because members use it to prove that they have the cluster's
+    /// data.
     package var incarnation: UInt64
-    /// This member, as it is published at the start (K9).
+    /// This member's row, as published at startup (K9).
     package var member: MemberRow
-    /// A founder without data, which must not vote before it knows that the others found the cluster too.
+    /// Whether this is an initial member without data, which must not vote until its peers confirm the bootstrap.
     package var isUnconfirmedInitialMember: Bool
-    /// `--martlet-auto-promote`.
+    /// Whether caught-up learners are promoted automatically (`--martlet-auto-promote`).
     package var promotesLearners: Bool
-    /// Whether the leader lets learners vote where that helps, and removes those that are too many: the members were
-    /// started with `--martlet-members`.
+    /// Whether the leader promotes learners as needed and removes surplus members (`--martlet-members`).
     package var hasAutomaticMembership = false
-    /// All members of a cluster that begins; the first leader writes them down.
+    /// The members of a new cluster; the first leader persists them.
     package var initialMembers: [MemberRow]
 
     package init(
@@ -91,14 +90,14 @@ package struct ReplicaSettings: Sendable {
         var isFirstRelease = false
     #endif
 
-    /// The core's clock: finer than heartbeats, so that timeouts drawn at random differ.
+    /// Raft's tick interval, finer than the heartbeat interval so that randomized timeouts differ.
     var tickMilliseconds: UInt64 { max(1, heartbeatMilliseconds / UInt64(Self.ticksPerHeartbeat)) }
     static let ticksPerHeartbeat = 4
 
-    /// A silence that is shorter than this means nothing, however short heartbeats are.
+    /// The default lower bound of the fast failover threshold, however short the heartbeat interval is.
     static let suspicionMillisecondsMin = 250
 
-    /// How late a turn may begin for the time until then to count as one in which the others could be heard.
+    /// A turn that starts later than this counts as a pause of the process, and the missed ticks are dropped.
     var lateMilliseconds: UInt64 {
         fastFailover ? 2 * tickMilliseconds : electionTimeoutMilliseconds / 2
     }

@@ -1,12 +1,12 @@
-// SharedStatus.swift: the few numbers of the replica that every thread may read.
-// Belongs here: atomics. Never here: anything two of which must agree (that is a read transaction).
+// SharedStatus.swift: the replica's status values that any thread may read.
+// Belongs here: atomics. Never here: values that must be mutually consistent (use a read transaction).
 
 internal import Etcd
 package import Raft
 package import Storage
 internal import Synchronization
 
-/// Where the replica stands; written by its loop, read by any thread.
+/// The replica's status; written by its loop, read by any thread.
 package final class SharedStatus: Sendable {
     private let atomicTerm = Atomic<UInt64>(0)
     private let atomicLeader = Atomic<UInt64>(0)
@@ -18,7 +18,7 @@ package final class SharedStatus: Sendable {
     private let atomicURLUnconfirmed = Atomic<Bool>(false)
     private let atomicHasLostEntries = Atomic<Bool>(false)
     private let lostEntries = Mutex<[LostEntries]>([])
-    /// Here because the host attaches them to messages as it encodes those.
+    /// Shared because the host attaches receipts to messages as it encodes them.
     let receipts = Mutex(ReceiptTable())
     private let atomicLastTerm = Atomic<UInt64>(0)
     private let atomicLastIndex = Atomic<UInt64>(0)
@@ -52,7 +52,6 @@ package final class SharedStatus: Sendable {
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicWithoutV2Users = Atomic<Bool>(false)
 
-    /// The current term.
     package var term: UInt64 {
         get { atomicTerm.load(ordering: .relaxed) }
         set { atomicTerm.store(newValue, ordering: .relaxed) }
@@ -62,21 +61,19 @@ package final class SharedStatus: Sendable {
     package var leader: UInt64 {
         get { atomicLeader.load(ordering: .acquiring) }
         set {
-            // First: whoever then sees no leader still sees that there was one.
+            // Count first, so that a reader that later sees no leader also sees that there was one.
             if newValue != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
             atomicLeader.store(newValue, ordering: .releasing)
         }
     }
 
-    /// When the last leader was lost; the clock's beginning if there was none yet.
-    ///
-    /// To be set before `leader` is 0.
+    /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes 0.
     package var leaderLost: Tick {
         get { Tick(milliseconds: atomicLeaderLost.load(ordering: .relaxed)) }
         set { atomicLeaderLost.store(newValue.milliseconds, ordering: .relaxed) }
     }
 
-    /// The time without a leader that this moment is part of; nil while there is one.
+    /// A number that identifies the current period without a leader; nil while there is a leader.
     package var leaderlessPeriod: Int? {
         let leaderCount = atomicLeaderCount.load(ordering: .acquiring)
         return leader == 0 ? leaderCount : nil
@@ -85,47 +82,46 @@ package final class SharedStatus: Sendable {
     /// Whether no leader was known since the process began.
     package var hadNoLeader: Bool { leaderlessPeriod == 0 }
 
-    /// What tells the cluster that this member's data is of from one begun anew (`MetaTable.Name.incarnation`); 0 is
-    /// not known yet.
+    /// The cluster incarnation of this member's data (`MetaTable.Name.incarnation`); 0 if not yet known.
     package var incarnation: UInt64 {
         get { atomicIncarnation.load(ordering: .relaxed) }
         set { atomicIncarnation.store(newValue, ordering: .relaxed) }
     }
 
-    /// As `PeerHistory.migration`.
+    /// Identifies the in-place migration that this member's data comes from; 0 for none (`PeerHistory.migration`).
     var migration: UInt64 {
         get { atomicMigration.load(ordering: .relaxed) }
         set { atomicMigration.store(newValue, ordering: .relaxed) }
     }
 
-    /// As `PeerHistory.isUnreached`.
+    /// This member's value of `PeerHistory.hasNoInboundPeer`.
     var isUnreached: Bool {
         get { atomicUnreached.load(ordering: .relaxed) }
         set { atomicUnreached.store(newValue, ordering: .relaxed) }
     }
 
-    /// As `PeerHistory.isURLUnconfirmed`.
+    /// This member's value of `PeerHistory.isURLUnconfirmed`.
     package var isURLUnconfirmed: Bool {
         get { atomicURLUnconfirmed.load(ordering: .relaxed) }
         set { atomicURLUnconfirmed.store(newValue, ordering: .relaxed) }
     }
 
-    /// Where the log ended lately.
+    /// A recent last entry of the log.
     ///
-    /// A term beside the index of another moment costs at most one refusal, after which this member tries again.
+    /// Term and index are not read atomically together. A mismatch costs at most one refusal, which this member
+    /// retries.
     package var last: EntryID {
         EntryID(
             term: Term(atomicLastTerm.load(ordering: .relaxed)),
             index: LogIndex(atomicLastIndex.load(ordering: .relaxed)))
     }
 
-    /// Notes where the log ends.
     func note(last: EntryID) {
         atomicLastTerm.store(last.term.rawValue, ordering: .relaxed)
         atomicLastIndex.store(last.index.rawValue, ordering: .relaxed)
     }
 
-    /// Whether data that begins with a number may be of the same cluster: nobody knows better.
+    /// Returns whether an incarnation matches this member's; 0, meaning unknown, matches any incarnation.
     package func isSameIncarnation(_ other: UInt64) -> Bool {
         let own = incarnation
         return other == own || other == 0 || own == 0
@@ -143,12 +139,12 @@ package final class SharedStatus: Sendable {
         set { atomicApplied.store(newValue, ordering: .releasing) }
     }
 
-    /// The term of that entry: a leader that has one of its own has all that was committed before.
+    /// The term of the last applied entry; once it is the leader's own term, all earlier commits are applied.
     package var appliedTerm: UInt64 { atomicAppliedTerm.load(ordering: .relaxed) }
 
-    /// Whether the published state is linearizable as it stands: a sole voter that leads (G7).
+    /// Whether the published state is linearizable without a read index, because this leader is the sole voter (G7).
     ///
-    /// Nobody else can acknowledge a write, and its own are published before they are acknowledged.
+    /// No other member can acknowledge a write, and this member publishes its writes before acknowledging them.
     package var readsLocally: Bool {
         get { atomicReadsLocally.load(ordering: .acquiring) }
         set {
@@ -157,48 +153,48 @@ package final class SharedStatus: Sendable {
         }
     }
 
-    /// Whether this member does not vote.
     package var isLearner: Bool {
         get { atomicLearner.load(ordering: .relaxed) }
         set { atomicLearner.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether learners serve clients as followers do: where members organise themselves one may be left over for good.
+    /// Whether learners serve clients like followers; with automatic membership a member may stay a learner
+    /// permanently.
     ///
-    /// Its ports open once it has what is committed, and the leader's quorum confirms what it reads and passes
-    /// on.
+    /// A learner opens its client ports once it has caught up, and the leader's quorum confirms its reads and writes.
     package var learnersServe: Bool {
         get { atomicLearnersServe.load(ordering: .relaxed) }
         set { atomicLearnersServe.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether clients are refused here as by etcd's learners.
+    /// Whether this member refuses client requests, as etcd's learners do.
     package var refusesAsLearner: Bool { isLearner && !learnersServe }
 
-    /// Whether something of this member's database is known to be damaged.
+    /// Whether this member's database is known to be corrupt.
     package var hasLocalCorruption: Bool {
         get { atomicLocalCorruption.load(ordering: .relaxed) }
         set { atomicLocalCorruption.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether this member's disk has no space for what grows the store.
+    /// Whether this member's disk is too full for requests that grow the store.
     package var isDiskFull: Bool {
         get { atomicDiskFull.load(ordering: .relaxed) }
         set { atomicDiskFull.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether this member lacks what is committed and does not get on: for its clients there is no leader.
+    /// Whether this member lacks committed entries and makes no progress.
     ///
-    /// They would wait for its state in vain, to see a change or to hear what became of their own.
+    /// Its clients are told that there is no leader, because they would otherwise wait in vain for events and
+    /// responses.
     package var isStalled: Bool {
         get { atomicStalled.load(ordering: .relaxed) }
         set { atomicStalled.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether this member's store can't go on: it takes part in nothing any more, and the process is about to end.
+    /// Whether the store has failed; the member no longer takes part in the cluster, and the process is about to exit.
     package var hasFailed: Bool { atomicStoreFailed.load(ordering: .acquiring) }
 
-    /// Notes that the store of this member can't go on: if it led, it does so no more.
+    /// Records that this member's store has failed, which also ends its leadership.
     func noteFailure(of member: UInt64, now: Tick) {
         readsLocally = false
         if leader == member {
@@ -208,9 +204,9 @@ package final class SharedStatus: Sendable {
         atomicStoreFailed.store(true, ordering: .releasing)
     }
 
-    /// The first event loop that no longer reacts; nil if all do.
+    /// The first unresponsive loop, where 0 is the replica's and the rest serve clients; nil if all loops respond.
     ///
-    /// 0 is the replica's, the others are those of clients. Set by `Watchdog` alone.
+    /// Only `Watchdog` sets it.
     package var hungLoop: Int? {
         get {
             let loop = atomicHungLoop.load(ordering: .relaxed)
@@ -219,7 +215,7 @@ package final class SharedStatus: Sendable {
         set { atomicHungLoop.store(newValue ?? -1, ordering: .relaxed) }
     }
 
-    /// What messages to other members say of this one.
+    /// The sender metadata that is attached to this member's messages.
     package var stamp: SenderStamp {
         SenderStamp(
             incarnation: incarnation, isDiskFull: isDiskFull, acceptedFormat: acceptedFormat)
@@ -243,7 +239,7 @@ package final class SharedStatus: Sendable {
     /// The format of the published state.
     package var format: StoreFormat { StoreFormat(version: atomicFormat.load(ordering: .relaxed)) }
 
-    /// The newest format to which this member lets the cluster go.
+    /// The newest format that this member allows the cluster to use.
     var acceptedFormat: StoreFormat {
         get { StoreFormat(version: atomicAcceptedFormat.load(ordering: .relaxed)) }
         set { atomicAcceptedFormat.store(newValue.version, ordering: .relaxed) }
@@ -272,8 +268,8 @@ package final class SharedStatus: Sendable {
         atomicHasLostEntries.store(!lost.isEmpty, ordering: .relaxed)
     }
 
-    /// Linearizable reads, and answers of a leader from memory, that have begun to wait for a read index since the
-    /// start: how many share one (`Coalescer`).
+    /// The number of linearizable reads, and leader responses from memory, that have waited for a read index since
+    /// startup (for `Coalescer`).
     package var readsBegun: Int { atomicReadsBegun.load(ordering: .relaxed) }
 
     package func countRead() { atomicReadsBegun.wrappingAdd(1, ordering: .relaxed) }
@@ -290,29 +286,28 @@ package final class SharedStatus: Sendable {
         set { atomicWithoutV2.store(newValue, ordering: .relaxed) }
     }
 
-    /// Has a loop hear of the next state that is published, once (`LoopMessage.published`).
+    /// Requests a single `LoopMessage.published` for a loop when the next state is published.
     ///
-    /// To be said before the store is read: then no change falls between the two.
+    /// Call this before reading the store, so that no change is missed in between.
     package func notifyOnNextPublish(loop: Int32) {
         atomicPublishWaiters.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
     }
 
-    /// The loops that wish to know of a state; those that share a bit all hear of it.
+    /// Returns and clears the loops that wait for the next publish; loops that share a bit are all included.
     func takePublishWaiters(_ loops: Range<Int>) -> [Int] {
         guard atomicPublishWaiters.load(ordering: .sequentiallyConsistent) != 0 else { return [] }
         let waiters = atomicPublishWaiters.exchange(0, ordering: .sequentiallyConsistent)
         return loops.filter { waiters & 1 << UInt64($0 & 63) != 0 }
     }
 
-    /// What event loops count.
     package let counts = LoopCounts()
 
-    /// What event loops may renew without the replica.
+    /// The leases that event loops may renew without the replica.
     package let sharedLeases = SharedLeases()
 
     package init() {}
 
-    /// When the log was asked for the oldest save that it has not finished; nil if it has finished all.
+    /// When the oldest unfinished log save was requested; nil if all saves have finished.
     package var oldestSave: Tick? {
         get {
             let time = atomicOldestSave.load(ordering: .relaxed)
@@ -327,16 +322,16 @@ package final class SharedStatus: Sendable {
         set { atomicPending.store(newValue, ordering: .relaxed) }
     }
 
-    /// Writes that failed since the start: by the store, or for want of a leader or a quorum.
+    /// Writes that failed since startup, because of a storage error or the lack of a leader or quorum.
     ///
-    /// Each is counted once: by the leader whose store failed, else by the member that was asked.
+    /// Each is counted once: by the leader if its store failed, otherwise by the member that received the request.
     package var failedProposals: Int { atomicFailed.load(ordering: .relaxed) }
 
     package func countFailedProposals(_ count: Int) {
         atomicFailed.wrappingAdd(count, ordering: .relaxed)
     }
 
-    /// Leases on this member.
+    /// The number of leases on this member.
     package var leases: Int {
         get { atomicLeases.load(ordering: .relaxed) }
         set { atomicLeases.store(newValue, ordering: .relaxed) }
@@ -357,15 +352,15 @@ package final class SharedStatus: Sendable {
     /// Whether the alarm CORRUPT is raised.
     package var isCorrupt: Bool { alarmKinds & 1 << UInt8(AlarmType.corrupt.rawValue) != 0 }
 
-    /// Which auth tables the published state has: where it changes, they have to be read anew.
+    /// Identifies the version of the published auth tables; when it changes, readers must reload them.
     package var authMark: AuthMark { AuthMark(rawValue: atomicAuthMark.load(ordering: .acquiring)) }
 
-    /// Bytes of the database.
+    /// The size of the database.
     package var totalBytes: Int64 {
         Int64(atomicPages.load(ordering: .relaxed) >> 32) * Self.pageBytes
     }
 
-    /// Bytes of it that hold data: what quotas count (S4).
+    /// The bytes of the database that hold data, which count against the quota (S4).
     package var bytesInUse: Int64 {
         Int64(atomicPages.load(ordering: .relaxed) & 0xffff_ffff) * Self.pageBytes
     }
@@ -379,7 +374,7 @@ package final class SharedStatus: Sendable {
     package var revision: Int64 { atomicRevision.load(ordering: .relaxed) }
     package var compactedRevision: Int64 { atomicCompacted.load(ordering: .relaxed) }
 
-    /// Notes what the published state looks like.
+    /// Updates the values that describe the published state.
     func publish(_ state: StoreState, freePages: UInt32) {
         let inUse = state.pageCount - min(freePages, state.pageCount)
         atomicPages.store(UInt64(state.pageCount) << 32 | UInt64(inUse), ordering: .relaxed)

@@ -2,19 +2,14 @@
 // Belongs here: the rule. Never here: the causes of a stall (FollowerState.swift, Repair.swift), the effect on clients
 // (LeaderWatch.swift).
 
-/// Since when a member has been where it is, though it lacks what is committed.
+/// Measures how long a blocked member has gone without applying an entry.
 struct StallDetector {
-    /// How far it has been since then; nil while nothing keeps it from getting on.
+    /// The applied index and when it was first seen; nil while the member is not blocked.
     private var lastProgress: (applied: UInt64, since: Tick)?
 
-    /// Nothing is known to keep this member from getting on.
     mutating func reset() { lastProgress = nil }
 
-    /// Whether nothing has come of what is committed for long.
-    ///
-    /// - Parameters:
-    ///   - isStalled: whether something keeps this member from getting on now.
-    ///   - timeout: how long that is, in milliseconds.
+    /// Returns whether `applied` has not changed for `timeout` milliseconds while `isStalled` was true.
     mutating func hasTimedOut(isStalled: Bool, applied: UInt64, now: Tick, timeout: UInt64) -> Bool {
         guard isStalled else {
             lastProgress = nil

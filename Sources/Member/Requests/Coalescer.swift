@@ -3,28 +3,27 @@
 // Why: a peer message costs as much as twenty of the requests in it. When a response arrives, its clients are about to
 // send their next requests; sending immediately would split them into ever smaller groups.
 
-/// Whether requests should wait for those that are about to come.
+/// Decides whether requests should wait for others that are about to arrive.
 ///
-/// Requests are counted since the start, by whoever receives them: `begun`. Those of the last group, and those that
-/// came since it was sent, are as many as there are clients; three quarters of them are worth waiting for.
+/// The parameter `begun` is the number of requests received since startup. The last group plus the requests since then
+/// approximate the number of clients, and the next group waits for three quarters of that number.
 struct Coalescer {
-    /// How many had begun when the last group was sent.
+    /// The value of `begun` when the last group was sent.
     private var covered = 0
-    /// How many the last group had.
+    /// The size of the last group.
     private(set) var last = 0
-    /// How many shall have begun before the next group goes.
+    /// The value of `begun` at which the next group is sent.
     private(set) var target = 0
-    /// When it goes whatever their number.
+    /// When the next group is sent regardless of its size.
     private(set) var until = Tick(milliseconds: 0)
 
-    /// Notes a group that was sent.
     mutating func sent(begun: Int) {
         last = begun - covered
         covered = begun
         until = Tick(milliseconds: 0)
     }
 
-    /// Notes that the answer to a group came: the next one begins to gather.
+    /// Starts collecting the next group, once the response to the last group has arrived.
     mutating func responseReceived(begun: Int, now: Tick) {
         let clients = last + begun - covered
         guard clients >= ReplicaLimits.coalescingMin else { return }
@@ -32,6 +31,6 @@ struct Coalescer {
         until = now.advanced(milliseconds: ReplicaLimits.coalescingMilliseconds)
     }
 
-    /// Whether the next group should wait for others.
+    /// Returns whether the next group should wait for more requests.
     func holds(begun: Int, now: Tick) -> Bool { now < until && begun < target }
 }

@@ -1,28 +1,28 @@
-// ForwardTable.swift: requests that another member carries out for calls of this one.
-// Belongs here: sequences, who waits, answers that are ahead of this member's state. Never here: sending.
-// Invariant: a request is in the table from when it is sent until its fate is known, or nobody can tell.
+// ForwardTable.swift: requests that this member has forwarded to a leader.
+// Belongs here: sequence numbers, waiting callers, responses that are ahead of the local state. Never here: sending.
+// Invariant: a request stays in the table from when it is sent until its outcome is known or can no longer be learned.
 
 internal import DequeModule
 internal import Etcd
 internal import Raft
 
-/// What this member has forwarded and has no final word on.
+/// The forwarded requests whose outcome has not been delivered yet.
 struct ForwardTable {
     private struct Sent {
         let request: ReplicaRequest
         let sequence: UInt64
         let leader: UInt64
-        /// Whether the log will show what became of it (Replica+Receipts.swift).
+        /// Whether the log will show the request's outcome (Replica+Receipts.swift).
         var isTraceable: Bool
-        /// Whether it is a light request that was sent beyond the window.
+        /// Whether this is a light request that was sent although the flow-control window was full.
         let bypassesWindow: Bool
-        /// Set once the leader's response may never come: the client's error, and from when it is due.
+        /// Set once the leader's response may never come: the error for the client, and when it is due.
         var pendingFailure: (error: EtcdError, due: Tick)?
 
-        /// What it takes of the window; passing requests take nothing, or they could keep a large one out.
+        /// The bytes charged to the window; bypassing requests count as 0, or they could starve a large request.
         var windowBytes: Int { bypassesWindow ? 0 : request.cost }
 
-        /// When the client gets that error; a request that the log will decide waits as long as it can.
+        /// When the client gets `pendingFailure`; a traceable request waits until it expires.
         var deadline: Tick? { pendingFailure.map { isTraceable ? request.expires : $0.due } }
 
         func awaitsFence(in term: UInt64) -> Bool {
@@ -37,57 +37,52 @@ struct ForwardTable {
         var cost: Int { response.byteCount + request.cost }
     }
 
-    /// By sequence, counted from `first`; a gap is a request whose fate is known.
+    /// Indexed by sequence minus `first`; nil marks a request whose outcome is known.
     private var sent = Deque<Sent?>()
     private var first: UInt64
-    /// Answers of the leader to what this member has not applied yet.
+    /// Responses whose log index this member has not applied yet.
     private var heldResponses: [HeldResponse] = []
-    /// What they cost in bytes.
     private(set) var heldBytes = 0
-    /// What requests without a response may cost in bytes.
+    /// The flow-control window: the maximum bytes of requests that await a response.
     var windowBytes = ReplicaLimits.forwardedUnacknowledgedBytesMax
     private(set) var count = 0
     private var traceableCount = 0
     private var bypassCount = 0
-    /// What the requests that are counted cost in bytes.
+    /// The total cost of the requests in `sent`.
     private var byteCount = 0
-    /// The member that requests go to now, how many are without its answer, and what they cost.
+    /// The current leader, with the number and bytes of the requests that await its response.
     private var target: (leader: UInt64, count: Int, byteCount: Int) = (0, 0, 0)
-    /// Frames that no answer has come for: the last sequence of each, and when it was sent.
+    /// Frames without any response yet: the last sequence of each, and when it was sent.
     private var unacknowledgedFrames: [(last: UInt64, sent: Tick)] = []
-    /// Nothing is forwarded before, since the last attempt met nobody who would take it.
+    /// Forwarding pauses until this time, because no member accepted the last attempt.
     private var pausedUntil = Tick(milliseconds: 0)
-    /// No request has to be given up before; nil if none is in doubt.
+    /// The earliest time at which a request may have to be failed; nil if no request has a pending failure.
     private(set) var nextDeadline: Tick?
-    /// The members that refuse requests of other terms, by their latest connections.
+    /// The members that, according to their latest connection, refuse requests from other terms.
     private var termCheckers: [UInt64] = []
     /// The log has decided all traceable requests of earlier terms.
     private var settledTerm: UInt64 = 0
     /// A fence that the leader has executed (Replica+Fence.swift), and when another may be sent.
     private var fence: (sequence: UInt64, term: UInt64, index: UInt64)?
     private var nextFence = Tick(milliseconds: 0)
-    /// The newest round that the leader was told to have been heard of, and its term.
+    /// The newest read round, with its term, that was acknowledged to the leader.
     private var lastReported = SenderState()
 
     /// The most light requests that may be in flight beyond the window.
     private static let bypassMax = 64
 
-    /// - Parameter seed: differs between starts, so that an answer to what was asked before a restart meets no
-    ///   request of now.
+    /// - Parameter seed: differs between starts, so that a response from before a restart matches no new request.
     init(seed: UInt64) {
         first = StartNumber.first(seed: seed)
     }
 
-    /// Nobody would take what was sent last: the next attempt is not before `end`.
     mutating func pause(until end: Tick) { pausedUntil = end }
 
-    /// Somebody else may take it.
     mutating func resume() { pausedUntil = Tick(milliseconds: 0) }
 
-    /// Whether that pause lasts.
     func isPaused(now: Tick) -> Bool { now < pausedUntil }
 
-    /// Whether another frame may follow: few large ones cost less than many small ones.
+    /// Returns whether another frame may be sent; a few large frames cost less than many small ones.
     func maySend(now: Tick) -> Bool {
         let timeout = ReplicaLimits.forwardedFrameTimeoutMilliseconds
         var count = 0
@@ -95,7 +90,7 @@ struct ForwardTable {
         return count < ReplicaLimits.forwardedFramesMax
     }
 
-    /// The round to acknowledge with the next frame; 0 if the leader knows already.
+    /// Returns the read round to acknowledge with the next frame; 0 if it is already acknowledged.
     mutating func roundToReport(_ node: RaftNode) -> UInt64 {
         let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
         guard heard != lastReported else { return 0 }
@@ -103,24 +98,24 @@ struct ForwardTable {
         return heard.round
     }
 
-    /// Ends a frame of what was added since the last one.
+    /// Closes a frame with the requests that were added since the previous frame.
     mutating func endFrame(now: Tick) {
         let timeout = ReplicaLimits.forwardedFrameTimeoutMilliseconds
         unacknowledgedFrames.removeAll { now.since($0.sent) >= timeout }
         unacknowledgedFrames.append((first + UInt64(sent.count) - 1, now))
     }
 
-    /// Whether one more request may be sent.
+    /// Returns whether one more request may be sent.
     ///
-    /// Answers that this member is too far behind to give count as well: else they would grow without a bound.
+    /// Held responses count too; otherwise they would grow without bound on a lagging member.
     ///
-    /// - Parameter bypassesWindow: whether it is a light request that passes those which wait for the window.
+    /// - Parameter bypassesWindow: whether this is a light request that overtakes the requests waiting for the window.
     func admits(_ request: ReplicaRequest, bypassesWindow: Bool = false) -> Bool {
         guard count > 0 || !heldResponses.isEmpty else { return true }
         let isHighPriority = request.body.kind.isHighPriority
         let reserve = isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
-        // A large one needs half of it at most: smaller ones would else pass it for ever.
+        // A large request needs at most half of the window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow
                 ? bypassCount < Self.bypassMax
@@ -130,7 +125,7 @@ struct ForwardTable {
             && count < ReplicaLimits.forwardedToAllMax + reserve && (fits || isHighPriority)
     }
 
-    /// Notes who leads: what a former leader never answered is not in the way of this one's.
+    /// Sets the current leader, so that requests pending at a former leader no longer occupy the window.
     mutating func setTarget(to leader: UInt64) {
         guard leader != target.leader else { return }
         let requests = sent.compactMap { $0 }.filter { $0.leader == leader }
@@ -162,7 +157,7 @@ struct ForwardTable {
             needsTermCheck: isTraceable)
     }
 
-    /// Notes what the process at the other end of a new connection does with requests of other terms.
+    /// Records whether the peer on a new connection refuses requests from other terms.
     mutating func connected(to member: UInt64, checksTerm: Bool) {
         termCheckers.removeAll { $0 == member }
         if checksTerm { termCheckers.append(member) }
@@ -172,7 +167,7 @@ struct ForwardTable {
         sequence >= first && sequence - first < UInt64(sent.count) ? Int(sequence - first) : nil
     }
 
-    /// The request of a sequence, which then is no longer waited for.
+    /// Removes and returns the request with this sequence.
     mutating func take(_ sequence: UInt64) -> ReplicaRequest? {
         guard let position = position(of: sequence), let found = sent[position] else { return nil }
         sent[position] = nil
@@ -187,7 +182,7 @@ struct ForwardTable {
         return found.request
     }
 
-    /// The requests sent to a member that are wanted.
+    /// Removes and returns the requests that were sent to `leader` and satisfy `isWanted`.
     mutating func takeAll(
         sentTo leader: UInt64, where isWanted: (ReplicaRequest) -> Bool = { _ in true }
     ) -> [ReplicaRequest] {
@@ -195,31 +190,30 @@ struct ForwardTable {
         return takeSent { $0.leader == leader && isWanted($0.request) }
     }
 
-    /// Questions about leases that went to members other than the one that leads now.
+    /// Removes and returns the lease queries that were sent to members other than the current leader.
     mutating func takeLeaseQueries(exceptTo leader: UInt64) -> [ReplicaRequest] {
         takeSent { $0.leader != leader && $0.request.body.kind.isLeaseQuery }
     }
 
     // MARK: requests whose response may never come
 
-    /// Notes that another member leads: former leaders have until `end` to answer.
+    /// Records a leader change; former leaders have until `end` to respond.
     mutating func leaderChanged(to leader: UInt64, until end: Tick) {
         update {
             if $0.leader != leader, $0.pendingFailure == nil { $0.pendingFailure = (.timeoutLeaderFailure, end) }
         }
     }
 
-    /// Notes that the connection to a member broke.
     mutating func connectionLost(to member: UInt64, now: Tick) {
         update { if $0.leader == member { $0.pendingFailure = (.timeoutConnectionLost, now) } }
     }
 
-    /// Notes that a leader cannot tell what became of a request.
+    /// Records that a leader reported the outcome of a request as unknown.
     mutating func leaderFailed(_ sequence: UInt64, now: Tick) {
         update(sequence) { $0.pendingFailure = (.timeoutLeaderFailure, now) }
     }
 
-    /// Whether requests of a term need a fence now; the next one is not due before `end`.
+    /// Returns whether requests of a term need a fence now; if so, the next fence is not due before `end`.
     mutating func beginFence(in term: UInt64, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFence,
             sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
@@ -228,22 +222,22 @@ struct ForwardTable {
         return true
     }
 
-    /// Notes the leader's response to a fence that was sent in a term.
+    /// Records the leader's response to a fence that was sent in `term`.
     mutating func fenced(by response: ForwardedResponse, in term: UInt64) {
-        // The first one, so that a member that lags does not wait for ever newer ones.
+        // Keep the first fence, so that a lagging member does not wait for ever newer ones.
         if fence == nil, case .message = response.content {
             fence = (response.sequence, term, response.index)
         }
     }
 
-    /// The lost requests before a fence, once the log is applied up to its response: they had no effect.
+    /// Takes the lost requests that preceded a fence, once its index is applied; they are known to have had no effect.
     mutating func takeFenced(applied: UInt64) -> [ReplicaRequest] {
         guard let (sequence, term, index) = fence, index <= applied else { return [] }
         fence = nil
         return takeSent { $0.sequence < sequence && $0.awaitsFence(in: term) }
     }
 
-    /// Notes that the log will not show what became of some requests.
+    /// Records that the log will not show the outcome of the matching requests.
     mutating func markUntraceable(where isLost: (ReplicaRequest) -> Bool) {
         // While the leader has an older release, this is called for every entry.
         guard traceableCount > 0 else { return }
@@ -252,14 +246,14 @@ struct ForwardTable {
 
     mutating func markUntraceable(of sequence: UInt64) { update(sequence) { $0.isTraceable = false } }
 
-    /// The traceable requests of earlier terms, once an entry of `term` is applied: they had no effect.
+    /// Takes the traceable requests of earlier terms, once an entry of `term` is applied; they had no effect.
     mutating func takeUnexecuted(before term: UInt64) -> [ReplicaRequest] {
         guard term > settledTerm else { return [] }
         settledTerm = term
         return takeSent { $0.isTraceable && $0.request.sent.term < term }
     }
 
-    /// The requests whose outcome stays unknown, each with the error for its client.
+    /// Takes the overdue requests whose outcome stays unknown, each with the error for its client.
     mutating func takeFailed(now: Tick) -> [(origin: RequestOrigin, error: EtcdError)] {
         guard let next = nextDeadline, next <= now else { return [] }
         var failed: [(origin: RequestOrigin, error: EtcdError)] = []
@@ -313,21 +307,21 @@ struct ForwardTable {
         target.byteCount -= found.windowBytes
     }
 
-    /// Keeps an answer until its index is applied here.
+    /// Holds a response until its index is applied locally.
     mutating func hold(_ response: ForwardedResponse, to request: ReplicaRequest) {
         let held = HeldResponse(response: response, request: request)
         heldBytes += held.cost
         heldResponses.append(held)
     }
 
-    /// The answers that may be given now, in the order in which they came.
+    /// Takes the held responses whose index is now applied, in arrival order.
     mutating func release(
         applied: UInt64
     ) -> [(response: ForwardedResponse, origin: RequestOrigin)] {
         takeHeld { $0.response.index <= applied }.map { ($0.response, $0.request.origin) }
     }
 
-    /// The requests whose answers came and can't be given in time.
+    /// Takes the requests that timed out while their responses were held.
     mutating func takeExpired(now: Tick) -> [ReplicaRequest] {
         takeHeld { $0.request.expires <= now }.map(\.request)
     }
@@ -340,7 +334,7 @@ struct ForwardTable {
         return taken
     }
 
-    /// Who waits for anything that is not known to have ended.
+    /// Empties the table and returns the origins of all pending requests and held responses.
     mutating func removeAll() -> [RequestOrigin] {
         let origins = sent.compactMap { $0?.request.origin } + heldResponses.map(\.request.origin)
         first += UInt64(sent.count)
@@ -350,14 +344,14 @@ struct ForwardTable {
     }
 }
 
-/// Numbers that no start of a member shares with another.
+/// Sequence numbers that differ between the starts of a member.
 enum StartNumber {
-    /// Behind it are 2^32 numbers for one start; seeds that are near each other lead far apart.
+    /// Returns the first of 2^32 numbers for one start; similar seeds give distant ranges.
     static func first(seed: UInt64) -> UInt64 {
         (seed &* 0x9e37_79b9_7f4a_7c15) >> 1 & ~0xffff_ffff
     }
 
-    /// Whether a number was given out before another one, by the same start.
+    /// Returns whether `number` was issued before `other` during the same start.
     static func isEarlier(_ number: UInt64, than other: UInt64) -> Bool {
         number < other && other - number < 1 << 31
     }

@@ -1,40 +1,39 @@
-// PeerExchange.swift: what replicas of different members hand each other besides Raft's messages.
-// Belongs here: forwarded requests and their answers, as values. Never here: bytes (Cluster/).
+// PeerExchange.swift: the values that replicas exchange besides Raft messages.
+// Belongs here: forwarded requests and their responses. Never here: their encoding (Cluster/).
 // Source: Replication.md, "Request forwarding".
 
-/// A request that a member passes on to the leader.
+/// A request that a member forwards to the leader.
 package struct ForwardedRequest: Sendable {
-    /// Counts what this member has forwarded; never used twice, not even after a restart.
+    /// The sender's sequence number; never reused, even after a restart.
     let sequence: UInt64
     let body: ReplicaRequest.Body
     let byteCount: Int
-    /// As `ReplicaRequest.encoded`.
+    /// The body as the client sent it; see `ReplicaRequest.encoded`.
     var encoded: [UInt8] = []
     var principal = Principal.anonymous
-    /// As the member that its client asked has counted.
+    /// As classified by the member that received the request from its client.
     var isLightlyLoaded = false
     var isFence = false
     var isRetry = false
     var isBurst = false
-    /// Whether it may be sent again in a later term, and so must reach only a process that checks its term.
+    /// Whether the request may be resent in a later term, and so must reach only a process that checks its term.
     package var needsTermCheck = false
-    /// The sender's term, and the newest round that it has heard of and not told of yet.
+    /// The sender's term, and the newest read round that it has seen but not yet acknowledged.
     var sent = SenderState()
 }
 
-/// What the core of a sender was at when it sent something; zero is unknown, or nothing to tell.
+/// The sender's Raft term and read round at the time of sending; zero means unknown or nothing to report.
 package struct SenderState: Hashable, Sendable {
     var term: UInt64 = 0
     var round: UInt64 = 0
 }
 
-/// The answer to a forwarded request.
 package struct ForwardedResponse: Sendable {
     let sequence: UInt64
-    /// The asking member may pass the answer on once it has applied this.
+    /// The log index that the forwarding member must apply before it responds to its client.
     let index: UInt64
     package let content: RequestOutcome
-    /// The leader's term and a round that waits to be acknowledged, if one does.
+    /// The leader's term, and the read round that awaits acknowledgment, if any.
     var sent = SenderState()
 
     package init(
@@ -44,7 +43,6 @@ package struct ForwardedResponse: Sendable {
         (self.sequence, self.index, self.content, self.sent) = (sequence, index, content, sent)
     }
 
-    /// The size of the response.
     var byteCount: Int {
         if case .message(let bytes) = content { bytes.count } else { 0 }
     }

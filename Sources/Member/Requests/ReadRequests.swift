@@ -1,18 +1,18 @@
-// ReadRequests.swift: reads on their way to an index, and from there to the applied state.
-// Belongs here: who waits for which round. Never here: asking (Replica+Reads.swift), Raft's own rounds.
-// Source: thesis §6.4; Rules.md G7. Invariant: a read joins only a context made after it came.
+// ReadRequests.swift: reads that wait for a read index, and then for that index to be applied.
+// Belongs here: the waiters of each round. Never here: sending requests (Replica+Reads.swift), Raft's own rounds.
+// Source: thesis §6.4; Rules.md G7. Invariant: a read joins only a context that was created after the read arrived.
 
 internal import Etcd
 internal import Raft
 
-/// What waits for a read index.
+/// A read or a response that waits for a read index.
 enum ReadWaiter {
-    /// Whoever wants to read the published state.
+    /// A caller that wants to read the published state.
     case reader(RequestOrigin)
-    /// An answer that rests on this member leading, and on the entries up to an index; void once it leads no more.
+    /// A response that requires confirmed leadership and the entries up to an index; invalid once leadership is lost.
     case response(ProposedBatch.Response, after: UInt64)
 
-    /// Who is told if nothing comes of it.
+    /// The caller to notify on failure.
     var origin: RequestOrigin {
         switch self {
         case .reader(let origin): origin
@@ -20,7 +20,7 @@ enum ReadWaiter {
         }
     }
 
-    /// The index that has to be applied besides that of the read.
+    /// The index that has to be applied in addition to the read index.
     fileprivate var requiredIndex: UInt64 {
         if case .response(_, let index) = self { index } else { 0 }
     }
@@ -34,21 +34,21 @@ struct ReadRequests {
         let since: Tick
     }
 
-    /// Came and were not asked for yet, or asked in vain.
+    /// Waiters that are in no round: new ones, and those whose round failed.
     private var waiting: [ReadWaiter] = []
     private var rounds: [Round] = []
-    /// Have their index and wait until it is applied.
+    /// Waiters that have their read index and wait for it to be applied.
     private var indexed: [(index: UInt64, waiters: [ReadWaiter])] = []
     private var counter: UInt64
     private var pausedUntil = Tick(milliseconds: 0)
-    /// How long an answer may take, in milliseconds.
+    /// The current timeout of a read index request.
     private var retryMilliseconds = ReplicaLimits.readRetryMilliseconds
     private(set) var coalescer = Coalescer()
-    /// When the other members were last heard asking.
+    /// When another member last requested a read index.
     private var lastPeerRequest = Tick(milliseconds: 0)
-    /// When a leader's own reads wait no longer for other members' questions.
+    /// When a leader's own reads stop waiting to be confirmed by peers' read index requests.
     private(set) var peerWaitDeadline: Tick?
-    /// Those came too late: they are not relied on before.
+    /// After such a wait times out, reads do not wait for peer requests again until this time.
     private var peerWaitDisabledUntil = Tick(milliseconds: 0)
 
     /// - Parameter seed: differs between starts, so that no context is ever used twice.
@@ -56,18 +56,17 @@ struct ReadRequests {
         counter = StartNumber.first(seed: seed)
     }
 
-    /// Whether as many rounds are under way as may be.
     var isAtRoundLimit: Bool { rounds.count >= ReplicaLimits.readRoundsMax }
 
-    /// When the oldest question counts as lost; nil if nothing is asked.
+    /// When the oldest round counts as lost; nil if no round is in flight.
     var nextRetry: Tick? {
         rounds.first.map { $0.since.advanced(milliseconds: retryMilliseconds) }
     }
 
-    /// How many reads wait to be asked for.
+    /// The number of waiters that are not in a round yet.
     var waitingCount: Int { waiting.count }
 
-    /// Bytes of the responses that wait here; it visits every waiter.
+    /// Bytes of the waiting responses; linear in the number of waiters.
     var responseBytes: Int {
         let groups = [waiting] + rounds.map(\.waiters) + indexed.map(\.waiters)
         var bytes = 0
@@ -77,23 +76,22 @@ struct ReadRequests {
 
     mutating func add(_ waiter: ReadWaiter) { waiting.append(waiter) }
 
-    /// Another member asked for a read index.
     mutating func notePeerRequest(now: Tick) { lastPeerRequest = now }
 
-    /// Whether others ask so often that their next questions will confirm a group of a leader's own reads.
+    /// Returns whether peers request read indexes so often that their next requests can confirm the leader's own reads.
     ///
-    /// Few reads never wait for that: what they cost is little, and their latency is all there is to gain.
+    /// Small groups never wait: their heartbeats cost little, so only latency matters.
     func mayWaitForPeerRequests(now: Tick) -> Bool {
         coalescer.last >= ReplicaLimits.coalescingMin && now >= peerWaitDisabledUntil
             && now.since(lastPeerRequest) <= ReplicaLimits.peerRequestWaitMilliseconds
     }
 
-    /// The reads just asked for wait for other members' questions.
+    /// Starts the timeout for a round that waits to be confirmed by peer requests.
     mutating func waitForPeerRequests(now: Tick) {
         peerWaitDeadline = now.advanced(milliseconds: ReplicaLimits.peerRequestWaitMilliseconds)
     }
 
-    /// Whether that took too long.
+    /// Returns whether the wait for peer requests has timed out, and if so disables such waits for a while.
     mutating func takePeerWaitTimeout(now: Tick) -> Bool {
         guard let moment = peerWaitDeadline, moment <= now else { return false }
         peerWaitDeadline = nil
@@ -101,9 +99,10 @@ struct ReadRequests {
         return true
     }
 
-    /// A fresh context for everything that waits; nil if nothing does, or enough is under way.
+    /// Starts a round for all waiting reads and returns its new context; nil if there are none or they must wait
+    /// longer.
     ///
-    /// - Parameter begun: linearizable reads that clients have begun since the start.
+    /// - Parameter begun: the number of linearizable reads begun since startup.
     mutating func beginRound(begun: Int, now: Tick) -> ReadContext? {
         guard !waiting.isEmpty, rounds.count < ReplicaLimits.readRoundsMax, now >= pausedUntil,
             !coalescer.holds(begun: begun, now: now)
@@ -116,9 +115,7 @@ struct ReadRequests {
         return context
     }
 
-    /// Notes the index of a context; one that was given up meanwhile is passed over.
-    ///
-    /// - Parameter begun: as for `beginRound`.
+    /// Records the read index of a round; an abandoned context is ignored.
     mutating func resolve(_ context: ReadContext, index: UInt64, begun: Int, now: Tick) {
         guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
         coalescer.responseReceived(begun: begun, now: now)
@@ -131,14 +128,14 @@ struct ReadRequests {
         for waiter in waiters { indexed.append((max(index, waiter.requiredIndex), [waiter])) }
     }
 
-    /// Lets the reads of a context wait for another one, not before `pause`.
+    /// Requeues the reads of a failed round, and starts no new round before `pause`.
     mutating func failed(_ context: ReadContext, pause: Tick) {
         guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
         waiting = rounds.remove(at: position).waiters + waiting
         pausedUntil = pause
     }
 
-    /// Lets all reads that were asked for wait for another context: who was asked leads no more, or can't be heard.
+    /// Requeues the reads of all rounds in flight, because the leader has changed or is unreachable.
     mutating func restartRounds() {
         waiting = rounds.flatMap(\.waiters) + waiting
         rounds = []
@@ -147,7 +144,7 @@ struct ReadRequests {
         retryMilliseconds = ReplicaLimits.readRetryMilliseconds
     }
 
-    /// Gives up contexts whose question or answer must have been lost.
+    /// Requeues the reads of rounds whose request or response is presumed lost.
     mutating func expireRounds(now: Tick) {
         while let moment = nextRetry, moment <= now {
             waiting = rounds.removeFirst().waiters + waiting
@@ -155,7 +152,7 @@ struct ReadRequests {
         }
     }
 
-    /// The reads that may be served once `applied` is.
+    /// Takes the waiters whose index is at most `applied`.
     mutating func release(applied: UInt64) -> [ReadWaiter] {
         #if SIMULATION
             if ServerBug.readBeforeApplied.isPlanted {
@@ -170,7 +167,7 @@ struct ReadRequests {
         return ready
     }
 
-    /// Takes out the answers of a leader that is none any more; the reads stay.
+    /// Takes the waiting responses after leadership is lost; the reads are requeued.
     mutating func takeResponses() -> [ProposedBatch.Response] {
         let all = removeAll()
         var responses: [ProposedBatch.Response] = []
@@ -183,7 +180,6 @@ struct ReadRequests {
         return responses
     }
 
-    /// Takes out everything.
     mutating func removeAll() -> [ReadWaiter] {
         let all = indexed.flatMap(\.waiters) + rounds.flatMap(\.waiters) + waiting
         (indexed, rounds, waiting) = ([], [], [])

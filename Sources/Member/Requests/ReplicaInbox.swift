@@ -1,26 +1,26 @@
-// ReplicaInbox.swift: what waits for the replica, from any thread.
-// Belongs here: how much may wait, and who has the replica turned. Never here: any decision (Replica).
+// ReplicaInbox.swift: the replica's thread-safe input queue.
+// Belongs here: queue limits, and when the replica is woken. Never here: processing the input (Replica).
 
 package import Raft
 internal import Storage
 
-/// Requests and news on their way to the replica; bounded.
+/// A bounded queue of requests and notifications for the replica.
 package final class ReplicaInbox: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards every var but `wake`, which is written before anything comes.
+    // @unchecked Sendable: `monitor` guards every var but `wake`, which is set before any input is added.
     private let monitor = Monitor()
-    /// Has the replica turned once more.
+    /// Schedules another turn of the replica.
     private var wake: @Sendable () -> Void = {}
     private var requests: [ReplicaRequest] = []
     private var requestBytes = 0
     private var notifications: [ReplicaNotification] = []
     private var messageBytes = 0
-    /// A turn is under way or will come: nobody need ask for one.
+    /// Whether a turn is running or scheduled, so that no wakeup is needed.
     private var isTurning = false
     /// Which requests do not wake the replica.
     private var coalescing = CoalescedRequests.nothing
-    /// How many of `notifications` only tell of a finished save.
+    /// How many of `notifications` only report a finished save.
     private var savedCount = 0
-    /// Whether those wake the replica.
+    /// Whether a finished save wakes the replica.
     private var awaitsSaves = true
     package let status: SharedStatus
 
@@ -28,12 +28,12 @@ package final class ReplicaInbox: @unchecked Sendable {
         self.status = status
     }
 
-    /// Names what has the replica turned; before anything is added.
+    /// Sets the closure that schedules a turn; must be called before any input is added.
     package func setWake(_ wake: @escaping @Sendable () -> Void) {
         self.wake = wake
     }
 
-    /// Takes requests of one event loop, or of a member; those that are too many stay in `batch`.
+    /// Adds requests from an event loop or a member; requests that do not fit stay in `batch`.
     package func add(_ batch: inout [ReplicaRequest]) {
         let bytes = batch.reduce(0) { $0 + $1.cost }
         let isForReadsOnly = batch.allSatisfy(\.isReadIndex)
@@ -66,7 +66,7 @@ package final class ReplicaInbox: @unchecked Sendable {
                 readsBegun: status.readsBegun))
     }
 
-    /// Adds a message of another member; it is dropped if too many bytes wait, and will be sent again.
+    /// Adds a peer's message, or drops it if too many bytes are waiting; Raft resends it.
     package func add(_ message: Message, stamp: SenderStamp, byteCount: Int) {
         monitor.lock()
         guard messageBytes == 0 || messageBytes + byteCount <= ReplicaLimits.messageBytesMax else {
@@ -85,7 +85,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         unlockAndWake(unless: !awaitsSaves)
     }
 
-    /// Gives the monitor up, and has the replica turned unless it does so anyway.
+    /// Unlocks the monitor, and wakes the replica unless a turn is already running or scheduled.
     private func unlockAndWake(unless isHeld: Bool = false) {
         let wakes = !isHeld && !isTurning
         if wakes { isTurning = true }
@@ -93,9 +93,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         if wakes { wake() }
     }
 
-    /// Begins a turn: takes everything that came.
-    ///
-    /// The arrays given are handed over empty and come back full: two buffers take turns.
+    /// Begins a turn by swapping all queued input with the caller's arrays, which must be empty.
     package func take(_ requests: inout [ReplicaRequest], _ notifications: inout [ReplicaNotification]) {
         monitor.lock()
         isTurning = true
@@ -107,13 +105,13 @@ package final class ReplicaInbox: @unchecked Sendable {
         monitor.unlock()
     }
 
-    /// Ends a turn; true if another has to follow at once.
+    /// Ends a turn; returns true if another turn must follow immediately.
     ///
-    /// What came during the turn is judged by the parameters too.
+    /// The parameters also apply to input that arrived during the turn.
     ///
     /// - Parameters:
-    ///   - coalescing: requests that wait for news, which the caller knows will come.
-    ///   - awaitsSaves: whether a finished save is worth a turn; if not, it is taken with what comes next.
+    ///   - coalescing: the requests that may wait for a notification that the caller knows will come.
+    ///   - awaitsSaves: whether a finished save needs a turn; if not, it is processed with the next input.
     package func endTurn(coalescing: CoalescedRequests, awaitsSaves: Bool) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

@@ -1,14 +1,14 @@
-// ReplicaRequest.swift: what event loops ask of the replica, and what it tells them.
+// ReplicaRequest.swift: requests from event loops to the replica, and the replica's messages back.
 // Belongs here: the messages between threads, all Sendable. Never here: their handling.
 
 package import Calls
 package import Etcd
 
-/// The call that waits for an answer: an event loop and a place in its table of calls.
+/// Identifies a call that awaits a response, by its event loop and its slot in that loop's call table.
 package struct CallTicket: Hashable, Sendable {
     let loop: Int32
     package let slot: UInt32
-    /// Tells a call from a later one in the same slot.
+    /// Distinguishes a call from a later call in the same slot.
     package let generation: UInt32
 
     package init(loop: Int32, slot: UInt32, generation: UInt32) {
@@ -16,52 +16,50 @@ package struct CallTicket: Hashable, Sendable {
     }
 }
 
-/// Who waits for what becomes of a request.
+/// The recipient of a request's outcome.
 package enum RequestOrigin: Hashable, Sendable {
     /// A call on one of this member's event loops.
     case call(CallTicket)
-    /// Another member, which numbers what it forwards.
+    /// Another member, with the sequence number of its forwarded request.
     case member(UInt64, sequence: UInt64)
-    /// A member that is about to join, on a connection that this number stands for.
+    /// A member that is about to join, identified by the number of its connection.
     case joiner(UInt64)
-    /// The replica itself, which only wants it done.
+    /// The replica itself, which needs no response.
     case replica
-    /// Nobody wants to know.
+    /// The outcome is discarded.
     case nobody
 
-    /// Whether a client of this member waits.
+    /// Whether the origin is a client of this member.
     var isCall: Bool {
         if case .call = self { true } else { false }
     }
 }
 
-/// A request on its way to the replica.
 package struct ReplicaRequest: Sendable {
     package let origin: RequestOrigin
     package let body: Body
-    /// The request's encoded size, which bounds of queues count.
+    /// The request's encoded size, which counts against queue limits.
     package let byteCount: Int
-    /// On whose authority it is carried out.
+    /// The identity that the request is authorized against.
     let principal: Principal
-    /// After this nobody waits for it any more: it is dropped where it still waits.
+    /// When the request times out; it is dropped if it is still queued then.
     package var expires = Tick(milliseconds: .max)
-    /// Whether little else of its client's connection waits: then it has places that others can't take
-    /// (`ReplicaLimits.lightLoadRequestsReserve`).
+    /// Whether its connection has little else waiting, so it may use `ReplicaLimits.lightLoadRequestsReserve`.
     package var isLightlyLoaded = false
     /// Whether many earlier requests of its connection were waiting when it arrived.
     package var isBurst = false
-    /// The body as its client sent it; empty if this member made it, or changed it.
+    /// The body as the client sent it; empty if this member created or changed the request.
     ///
-    /// It costs nothing to keep: keys and values are parts of the same bytes.
+    /// Keeping it costs nothing, because the decoded keys and values are slices of the same bytes.
     let encoded: [UInt8]
-    /// What the member that passed it on was at then.
+    /// The forwarding member's term and read round when it sent the request.
     var sent = SenderState()
-    /// Whether it only makes the leader refuse its sender's earlier requests (Replica+Fence.swift).
+    /// Whether this is a fence, which only makes the leader refuse the sender's earlier requests (Replica+Fence.swift).
     var isFence = false
 
     /// Whether a leader failed while it had this request, which may have been the cause.
     var isRetry = false
-    /// What it takes in memory while it waits, in bytes.
+    /// The bytes of memory that the request uses while it is queued.
     package let cost: Int
 
     package init(
@@ -91,61 +89,59 @@ package struct ReplicaRequest: Sendable {
         case leaseTimeToLive(LeaseTimeToLiveRequest)
         case leaseLeases
         case alarm(AlarmRequest)
-        /// Hand leadership to this member; only the leader does that (M9).
+        /// Transfers leadership to the given member; only the leader accepts this request (M9).
         case moveLeader(to: UInt64)
-        /// The nonce tells apart members that are added with the same URLs (G17, G18).
+        /// The nonce distinguishes members that are added with the same URLs (G17, G18).
         case memberAdd(MemberAddRequest, nonce: UInt64)
         case memberRemove(MemberRemoveRequest)
         case memberUpdate(MemberUpdateRequest)
         case memberPromote(MemberPromoteRequest)
-        /// A member started: its name and client URLs (K9).
+        /// Publishes the name and client URLs of a member that has started (K9).
         case publishMember(PublishMemberRequest)
         /// A member that lost its disk wants a fresh identity.
         case memberReplace(MemberReplaceRequest, nonce: UInt64)
-        /// How many members there are to be.
+        /// Sets the desired cluster size.
         case declareMembers(DeclareMembersRequest)
         /// A change of users, roles, permissions or logins.
         case auth(AuthCommand)
-        /// A token was used: the login lives on (Rules.md A4).
+        /// Extends a login because its token was used (Rules.md A4).
         case loginUsed(LoginUsedRequest)
-        /// A change of API v2's tree; whoever was asked has checked that it is allowed.
+        /// A change of API v2's tree, already authorized by the member that received it.
         case v2(V2Command)
         /// Asks for the cluster's format version, or changes it.
         case format(FormatRequest)
         /// Reads or changes the cluster's record of its archive.
         case archive(ArchiveRequest)
-        /// Fill half-empty pages anew; only the leader does that, and nobody waits for it.
+        /// Starts online defragmentation on the leader; no caller waits for it to finish.
         case defragment
-        /// Wants to know when reads that began before this may be served from local state (G7).
+        /// Asks to be notified when reads that began before this request may be served from local state (G7).
         case readIndex
-        /// The loop has watches from now on, or has none any more.
+        /// Reports that an event loop now has watches (true) or has none left (false).
         case subscribe(Bool)
     }
 }
 
 extension ReplicaRequest {
-    /// Whether it only asks when reads may be served.
     package var isReadIndex: Bool {
         if case .readIndex = body { true } else { false }
     }
 }
 
-/// What the replica tells an event loop; order is kept.
+/// A message from the replica to an event loop; delivered in order.
 package enum LoopMessage: Sendable {
     /// The bytes of a response message; ends a unary call.
     case response(CallTicket, [UInt8])
-    /// The call failed.
     case failure(CallTicket, RPCStatus)
-    /// Reads that asked under this ticket may go on.
+    /// The reads that requested a read index under this ticket may proceed.
     case readable(CallTicket)
     /// Events from `revision + 1` on will follow in order.
     case subscribed(revision: Int64)
     /// A published batch.
     case events(EventBatch)
-    /// Events up to this revision were too many to hand over: read them from the store.
+    /// Events up to this revision were too large to post, so the loop must read them from the store.
     case skipped(through: Int64)
-    /// A state was published since this loop wished to know (`SharedStatus.notifyOnNextPublish`).
+    /// A state was published after this loop called `SharedStatus.notifyOnNextPublish`.
     case published
-    /// This member does not get on any more (`SharedStatus.standsStill`).
+    /// This member has stopped making progress (`SharedStatus.isStalled`).
     case stalled
 }

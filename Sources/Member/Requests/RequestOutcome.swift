@@ -1,22 +1,21 @@
-// RequestOutcome.swift: what became of a request, whoever asked and whoever answers.
-// Belongs here: the cases. Never here: when the asker is told (BatchesInFlight.swift), bytes (ForwardCodec.swift).
+// RequestOutcome.swift: the result of a local or forwarded request.
+// Belongs here: the cases. Never here: when to respond (BatchesInFlight.swift), encoding (ForwardCodec.swift).
 
 package import Calls
 
-/// What became of a request.
 package enum RequestOutcome: Sendable {
     /// The bytes of the response message.
     case message([UInt8])
     case failure(RPCStatus)
-    /// Nothing was done with it, for the receiver does not lead: it may be sent to who does.
+    /// The receiver is not the leader and did not execute the request, so it can safely be sent to the leader.
     case notTaken
 
-    /// It was not carried out, or may not have been, for this reason.
+    /// Returns an `unavailable` failure for a request that was not, or may not have been, executed.
     package static func refused(_ reason: String) -> Self {
         .failure(RPCStatus(.unavailable, reason))
     }
 
-    /// Why there is no response, for people; nil if there is one.
+    /// A human-readable reason for the failure; nil on success.
     package var refusal: String? {
         switch self {
         case .message: nil

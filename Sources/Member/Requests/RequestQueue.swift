@@ -1,24 +1,22 @@
-// RequestQueue.swift: requests that wait, and who may still join them.
-// Belongs here: order, bytes, the rule of admission. Never here: carrying anything out.
-// Source: Rules.md G14; Architecture.md, "The write path", 3. What keeps a cluster alive while clients storm it
-// (leases kept alive, alarms cleared, members changed) has places that nobody else can take. So have clients
-// with little waiting: one that fills the queue must not shut out the others.
+// RequestQueue.swift: the queue of waiting requests, and its admission control.
+// Belongs here: ordering, byte accounting, admission. Never here: executing requests.
+// Source: Rules.md G14; Architecture.md, "The write path", 3. Requests that keep an overloaded cluster working
+// (keepalives, clearing alarms, membership changes) have reserved capacity. So do lightly loaded connections, so that
+// one client that fills the queue cannot shut out the rest.
 
 package import Etcd
 internal import Calls
 
-/// Whether one more request may wait where some wait already.
+/// Decides whether a queue has capacity for one more request.
 package enum Admission {
-    /// - Parameters:
-    ///   - count: requests that wait.
-    ///   - bytes: what they cost.
+    /// Returns whether `request` fits into a queue that holds `count` requests with a total cost of `bytes`.
     package static func admits(_ request: ReplicaRequest, count: Int, bytes: Int) -> Bool {
-        // One alone always fits: its size was judged when it came.
+        // An empty queue admits any request, whose size was already checked on arrival.
         guard count > 0 else { return true }
         var countMax = ReplicaLimits.queuedRequestsMax
         var bytesMax = ReplicaLimits.queuedBytesMax
         if request.body.kind.isHighPriority {
-            // A flood of keepalives must leave slots for those of other clients, and for modest requests.
+            // A flood of keepalives must leave slots for other clients' keepalives, and for lightly loaded connections.
             countMax +=
                 request.isBurst
                 ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.highPriorityRequestsReserve
@@ -32,7 +30,7 @@ package enum Admission {
 }
 
 extension ConnectionLoad {
-    /// Whether the next request of the connection is a modest one.
+    /// Whether the connection's next request may use the light-load reserve.
     package var isLightlyLoaded: Bool {
         requestCount < ReplicaLimits.lightLoadRequestsMax && byteCount < ReplicaLimits.lightLoadBytesMax
     }
@@ -40,15 +38,15 @@ extension ConnectionLoad {
     /// Whether the next request of the connection is part of a burst.
     package var isBurst: Bool { requestCount >= ReplicaLimits.burstRequestsMin }
 
-    /// The same for its next keepalive.
+    /// Whether the connection's next keepalive is part of a burst.
     package var isKeepAliveBurst: Bool { keepAliveCount >= ReplicaLimits.burstKeepAlivesMin }
 }
 
 extension ReplicaRequest {
-    /// Whether it is small, touches single keys only, and comes from a connection with little else waiting.
+    /// Whether the request is small, touches single keys only, and comes from a connection with little else waiting.
     var isLight: Bool { !isBurst && isSmall }
 
-    /// Whether it would be light outside a burst.
+    /// Whether the request would be light outside a burst.
     fileprivate var isSmall: Bool {
         guard isLightlyLoaded, byteCount <= ClientMemory.smallBytesMax else { return false }
         switch body {
@@ -60,12 +58,12 @@ extension ReplicaRequest {
         }
     }
 
-    /// Whether it may pass heavier requests that came before it.
+    /// Whether the request may overtake heavier requests that arrived earlier.
     var hasPriority: Bool { body.kind.isHighPriority || isLight }
 }
 
 extension TxnRequest {
-    /// Whether it has a few operations on single keys, like the updates of kube-apiserver.
+    /// Whether the transaction has only a few operations on single keys, like the updates of kube-apiserver.
     fileprivate var isLight: Bool {
         guard compare.count + success.count + failure.count <= 8 else { return false }
         func isLight(_ operation: RequestOp) -> Bool {
@@ -80,7 +78,7 @@ extension TxnRequest {
             && failure.allSatisfy(isLight)
     }
 
-    /// What its compares and operations take in memory beside their keys and values.
+    /// The memory that the compares and operations use besides their keys and values.
     package var decodedBytes: Int {
         var bytes =
             compare.count * MemoryLayout<Compare>.stride
@@ -95,17 +93,16 @@ extension ReplicaRequest.Body {
     var decodedBytes: Int { if case .txn(let txn) = self { txn.decodedBytes } else { 0 } }
 }
 
-/// Requests in the order in which they came, with what they cost together.
+/// A FIFO queue of requests that tracks their total cost.
 ///
-/// An array, not a `Deque`: what a turn brings, and what a batch takes, changes hands whole, without a copy.
+/// It uses an array rather than a `Deque`, so that a turn's input and a batch's requests move without copying.
 struct RequestQueue {
     private var items: [ReplicaRequest] = []
     private var start = 0
-    /// What the requests cost.
     private(set) var byteCount = 0
-    /// What the taken requests before `start` cost, which are still in memory.
+    /// The cost of the dequeued requests before `start`, which are still in memory.
     private(set) var retainedBytes = 0
-    /// How many are of this member's own clients.
+    /// The number of requests from this member's own clients.
     private(set) var callCount = 0
     /// The requests that follow the light ones in the next `promote`.
     private var favored = Favored.isolated
@@ -116,7 +113,7 @@ struct RequestQueue {
     var isEmpty: Bool { start == items.count }
     var first: ReplicaRequest? { isEmpty ? nil : items[start] }
 
-    /// The request at a place, counted from the oldest.
+    /// The request at an offset from the front.
     subscript(index: Int) -> ReplicaRequest { items[start + index] }
 
     mutating func append(_ request: ReplicaRequest) {
@@ -124,7 +121,7 @@ struct RequestQueue {
         note(request)
     }
 
-    /// Appends a request that expires at a deadline or earlier; false if the queue is full.
+    /// Appends a request and caps its expiry at `deadline`; returns false if the queue is full.
     mutating func admit(_ request: ReplicaRequest, deadline: Tick) -> Bool {
         guard Admission.admits(request, count: count, bytes: byteCount) else { return false }
         var request = request
@@ -137,7 +134,7 @@ struct RequestQueue {
         for request in requests { append(request) }
     }
 
-    /// Takes over a whole array; there must be nothing yet.
+    /// Adopts an array without copying it; the queue must be empty.
     mutating func fill(with requests: [ReplicaRequest]) {
         precondition(isEmpty, "\(count) requests wait already")
         (items, start, retainedBytes) = (requests, 0, 0)
@@ -152,7 +149,6 @@ struct RequestQueue {
         return request
     }
 
-    /// Takes the oldest requests.
     mutating func take(_ count: Int) -> ArraySlice<ReplicaRequest> {
         let taken = items[start..<start + count]
         for request in taken { forget(request) }
@@ -161,7 +157,7 @@ struct RequestQueue {
         return taken
     }
 
-    /// Puts requests before all others.
+    /// Inserts requests at the front.
     mutating func putBack(_ requests: ArraySlice<ReplicaRequest>) {
         guard !requests.isEmpty else { return }
         for request in requests { note(request) }
@@ -177,7 +173,7 @@ struct RequestQueue {
 
     /// The kinds of requests that take turns after the light ones, so that no kind starves another.
     private enum Favored {
-        /// The oldest request that is vital, or else not part of a burst, and then the small requests of bursts.
+        /// The oldest high-priority request, or else the oldest outside a burst; then the small requests of bursts.
         case isolated
         /// The small requests of bursts.
         case small
@@ -200,7 +196,7 @@ struct RequestQueue {
     /// - Parameter afterOnlyLight: whether light requests filled that batch; then the favored ones go before them.
     mutating func promote(afterOnlyLight: Bool = false) {
         defer { favored = favored.next }
-        // A fence keeps its place among the requests of its sender, which it refuses from then on.
+        // Nothing moves across a fence, because the leader refuses the sender's earlier requests after executing it.
         let movable = items[start...].prefix { !$0.isFence }
         let light = movable.filter(\.isLight)
         var promoted: [ReplicaRequest] = []
@@ -210,7 +206,7 @@ struct RequestQueue {
             case .isolated:
                 rest.firstIndex(where: \.body.kind.isHighPriority) ?? rest.firstIndex { !$0.isBurst }
             case .small: nil
-            // By its deadline, because earlier turns have changed the order.
+            // Find the oldest by expiry time, because earlier promotions have changed the order.
             case .oldest:
                 rest.indices.filter { !rest[$0].isSmall }.min {
                     rest[$0].expires < rest[$1].expires
@@ -241,7 +237,7 @@ struct RequestQueue {
         return expired
     }
 
-    /// Takes the vital and the light requests for which `isWanted`, oldest first.
+    /// Takes the high-priority and light requests that satisfy `isWanted`, oldest first.
     mutating func takePriority(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest] {
         guard items[start...].contains(where: \.hasPriority) else { return [] }
         var taken: [ReplicaRequest] = []

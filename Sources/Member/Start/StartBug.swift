@@ -1,20 +1,20 @@
-// StartBug.swift: planted bugs in the decision of a start.
-// Belongs here: their names, and the evidence that each overlooks. Never here: the decision (StartDecision.swift).
-// They show only after files were lost, which no scenario does: StartAccidentTests.swift looks for them.
+// StartBug.swift: planted bugs in the startup decision.
+// Belongs here: their names, and the evidence that each ignores. Never here: the decision (StartDecision.swift).
+// They show only after files are lost, which no scenario does; StartAccidentTests.swift detects them.
 
 #if SIMULATION
-    /// A piece of evidence that a start overlooks.
+    /// A planted bug that makes the startup decision ignore one kind of evidence.
     enum StartBug: CaseIterable, Sendable {
-        /// An identity without a log passes for a member.
+        /// An identity without a log is treated as a complete store.
         case missingLogIgnored
-        /// Data without an identity passes for an empty directory.
+        /// Data without an identity is treated as an empty directory.
         case missingIdentityIgnored
         /// A store that a peer has shown to be outdated is served again.
         case supersessionForgotten
         /// A member that its peers have refused bootstraps once they are down.
         case refusalForgotten
 
-        /// The bug of the worlds that one test runs; other tests of the process do not see it.
+        /// The bug planted in the current test's worlds; task-local, so that other tests in the process are unaffected.
         @TaskLocal static var planted: StartBug?
 
         /// The facts as the planted bug sees them.

@@ -1,37 +1,36 @@
-// StartDecision.swift: what a start does, as one pure function of the disk, the flags and what peers say.
-// Belongs here: the decision. Never here: reading files, asking peers, the texts of refusals.
-// The rule above all others: never serve an empty or older store while there is any evidence of newer data.
+// StartDecision.swift: the startup decision, as a pure function of the disk, the flags and the peers' responses.
+// Belongs here: the decision. Never here: reading files, querying peers, error messages.
+// The overriding rule: never serve an empty or older store while there is any evidence of newer data.
 // Source: the table in Startup.md, which StartDecisionTests.swift compares with this for every input.
 
 /// Why a member does not start.
 package enum StartRefusal: Equatable, Sendable {
-    /// Martlet's own files are incomplete or ambiguous, or record a peer's evidence.
+    /// Martlet's own files are incomplete or ambiguous, or record that a peer has contradicted them.
     case store(StoreFinding)
     /// etcd's files are incomplete or ambiguous.
     case etcd(EtcdFinding)
     /// Martlet and etcd both have data.
     case twoStores
-    /// What the peers say does not fit the flags.
+    /// The peers' responses contradict the flags.
     case peers(PeerFinding)
 }
 
-/// What a start does.
+/// The action that a member takes at startup.
 package enum StartDecision: Equatable, Sendable {
-    /// Opens the store that is there.
+    /// Opens the existing store.
     case restart
     /// Builds a store from the data of etcd or k8s-dqlite, together with the other members.
     case migrate
-    /// The disk has nothing to serve: asks the peers, and decides again.
+    /// Queries the peers and decides again, because there is no local data to serve.
     case askPeers
     /// Becomes an initial member, which votes only once `BootstrapVerdict` allows it.
     case bootstrap
-    /// Takes the place of a member that was added and has never started.
+    /// Joins under the id of a member that was added but has never started.
     case join
-    /// Asks for a new id in place of one whose data is lost.
+    /// Requests a new member id to replace an id whose data is lost.
     case rejoin
     case refuse(StartRefusal)
 
-    /// Decides; it reads and writes nothing.
     package init(_ facts: StartFacts) {
         #if SIMULATION
             let facts = StartBug.distorting(facts)
@@ -56,10 +55,10 @@ package enum StartDecision: Equatable, Sendable {
     private static func withoutStore(_ facts: StartFacts) -> StartDecision {
         switch facts.etcd {
         case .complete, .migrated:
-            // etcd's files are older than the store that was made of them.
+            // etcd's files are older than the deleted store that was migrated from them.
             facts.store == .deleted ? .refuse(.store(.deleted)) : .migrate
         case .databaseMissing, .walMissing, .twoWALs: .refuse(.etcd(facts.etcd))
-        // Discovery looks for the running cluster, and the member decides again with the flags that this yields.
+        // Discovery searches for the running cluster, and the member decides again with the resulting flags.
         case _ where facts.store == .refused && facts.source != .flags: .askPeers
         case .strayWAL where !facts.joins: .refuse(.etcd(.strayWAL))
         case .none, .unused, .strayWAL:

@@ -1,35 +1,35 @@
-// StartFacts.swift: everything that a start depends on: the disk, the flags, and what peers say.
-// Belongs here: the inputs, each with few enough cases to enumerate. Never here: finding them out, or deciding.
+// StartFacts.swift: the inputs of the startup decision: the disk, the flags and the peers' responses.
+// Belongs here: the inputs, each with few enough cases to enumerate. Never here: collecting them, or deciding.
 
-/// What the data directory holds of a Martlet store.
+/// The state of the Martlet store in the data directory.
 package enum StoreFinding: CaseIterable, Sendable {
     /// Nothing, and no trace of an earlier store.
     case none
     /// An identity and a log.
     case member
-    /// A store, and the record that a peer has shown it not to be the cluster's.
+    /// A store, with a record that a peer has shown it not to belong to the running cluster.
     case superseded
-    /// The same record in a migrated store. After a rollback or a restore, the peer's data is the outdated one.
+    /// Like `superseded`, but in a migrated store, where after a rollback or restore the peer's data may be outdated.
     case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused
-    /// No store, but the guard or the old files that a store leaves beside it.
+    /// No store, but the guard file or old files beside it show that there was one.
     case deleted
     /// No store yet, but the record of a migration that has begun.
     case migrating
     /// A restore or an import did not finish.
     case unfinished
-    /// Data without the file that says whose it is.
+    /// Data without an identity file.
     case identityMissing
     /// An identity without a log.
     case logMissing
-    /// A store in each of the two layouts.
+    /// Two stores, one in each of the two directory layouts.
     case duplicate
-    /// `member` is a dangling link, or was a mount point and is none now.
+    /// `member` is a dangling symlink, or a former mount point with nothing mounted.
     case unmounted
 }
 
-/// What the data directory and `--wal-dir` hold of etcd's data.
+/// The state of etcd's files in the data directory and in `--wal-dir`.
 package enum EtcdFinding: CaseIterable, Sendable {
     /// Nothing, or files that were moved aside by a migration.
     case none
@@ -37,7 +37,7 @@ package enum EtcdFinding: CaseIterable, Sendable {
     case unused
     /// A database and its WAL, or a WAL that reaches back to the first entry.
     case complete
-    /// The same data that the store beside it was migrated from.
+    /// The data from which the existing Martlet store was migrated.
     case migrated
     /// A WAL or snapshot files that can't replace the missing database.
     case databaseMissing
@@ -49,10 +49,10 @@ package enum EtcdFinding: CaseIterable, Sendable {
     case twoWALs
 }
 
-/// What the other members in `--initial-cluster` say of this one.
+/// What the other members in `--initial-cluster` report about this member.
 package enum PeerFinding: CaseIterable, Sendable {
     case notAsked
-    /// None responds, or those that do have no data either.
+    /// No peer responds, or the peers that respond have no data either.
     case silent
     /// This member has never started, and the leader says so.
     case unstarted
@@ -62,9 +62,9 @@ package enum PeerFinding: CaseIterable, Sendable {
     case started
     /// This member's id was removed.
     case removed
-    /// A peer waits to migrate etcd's data, in which this member has started.
+    /// A peer is waiting to migrate etcd's data, according to which this member has already started.
     case migrating
-    /// They run a cluster that the flags do not describe.
+    /// The peers run a cluster that the flags do not describe.
     case otherCluster
 }
 

@@ -6,7 +6,7 @@
 internal import Etcd
 internal import Storage
 
-/// Why the store raised NOSPACE by itself; written down, so that any leader knows.
+/// Why the store raised NOSPACE automatically; persisted, so that later leaders can clear the alarm.
 enum NoSpaceCause: CaseIterable {
     case quota, disk
 
@@ -22,13 +22,12 @@ enum NoSpaceCause: CaseIterable {
 struct AlarmRegistry {
     private let table: AlarmTable
     private let meta: MetaTable
-    /// The member that raises what the store raises by itself.
+    /// This member's id, under which automatic alarms are raised.
     private let own: UInt64
     private(set) var rows: [AlarmRow]
-    /// Whether NOSPACE is raised because of the quota, and goes by itself.
+    /// Whether NOSPACE was raised because of the quota, and so clears automatically.
     private(set) var isRaisedByQuota: Bool
 
-    /// - Parameter own: this member's id.
     init(connection: Connection, own: UInt64) throws(StorageError) {
         table = AlarmTable(connection: connection)
         meta = MetaTable(connection: connection)
@@ -40,7 +39,7 @@ struct AlarmRegistry {
         #endif
     }
 
-    /// Whether the store raised NOSPACE because the disk was full, and has not ended it.
+    /// Returns whether NOSPACE was raised because of a full disk and is still active.
     func isRaisedByDisk() throws(StorageError) -> Bool { try meta.value(.diskAlarm) != nil }
 
     /// Whether any member has raised an alarm of this kind.
@@ -49,25 +48,22 @@ struct AlarmRegistry {
     /// The kinds that are raised, one bit each.
     var kinds: UInt8 { rows.reduce(0) { $0 | 1 << UInt8(clamping: $1.kind) } }
 
-    /// Raises an alarm; raised already is no error.
+    /// Raises an alarm; does nothing if it is already raised.
     mutating func raise(_ row: AlarmRow) throws(StorageError) {
         guard !rows.contains(row) else { return }
         try table.raise(row)
         rows = try table.all()
     }
 
-    /// Ends an alarm.
     mutating func clear(_ row: AlarmRow) throws(StorageError) {
         try table.clear(row)
         rows = try table.all()
     }
 
-    /// Raises NOSPACE for this member, for a cause that can go.
-    ///
-    /// A leader that fails may have raised it for itself: then it is this one's from now on.
+    /// Raises NOSPACE for this member and records the cause, replacing a former leader's alarm with the same cause.
     mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         try clearNoSpace(cause)
-        // One that an operator raised is theirs to clear.
+        // Record no cause for an alarm that an operator raised, so that only an operator can clear it.
         let row = AlarmRow(member: own, kind: AlarmType.noSpace.rawValue)
         if rows.contains(row) {
             guard try !causes(of: own).isEmpty else { return }
@@ -77,7 +73,7 @@ struct AlarmRegistry {
         if cause == .quota { isRaisedByQuota = true }
     }
 
-    /// Ends what was raised for a cause; the alarm goes unless it has another one.
+    /// Removes a cause, and clears the NOSPACE alarm unless another cause remains.
     mutating func clearNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         if cause == .quota { isRaisedByQuota = false }
         guard let member = try meta.value(cause.name).map(UInt64.init(bitPattern:)) else { return }
@@ -86,7 +82,7 @@ struct AlarmRegistry {
         try clear(AlarmRow(member: member, kind: AlarmType.noSpace.rawValue))
     }
 
-    /// Forgets why an alarm was raised: an operator raised it too, or ended it.
+    /// Removes the recorded causes of a member's alarm, because an operator has raised or cleared it.
     mutating func forgetNoSpaceCauses(of member: UInt64) throws(StorageError) {
         for cause in try causes(of: member) {
             try meta.remove(cause.name)
@@ -94,7 +90,7 @@ struct AlarmRegistry {
         }
     }
 
-    /// Why the store raised NOSPACE for a member; nothing if it did not.
+    /// Returns why the store raised NOSPACE for a member; empty if it did not.
     private func causes(of member: UInt64) throws(StorageError) -> [NoSpaceCause] {
         var causes: [NoSpaceCause] = []
         for cause in NoSpaceCause.allCases

@@ -6,17 +6,17 @@
 internal import Etcd
 internal import Storage
 
-/// The auth tables as the writer has them.
+/// The auth tables on the tip.
 struct AuthRegistry {
     private let table: AuthTable
-    /// What they say.
+    /// The tables' contents in memory.
     private(set) var state: AuthState
-    /// Grants that cover every key of a lease: who has one may attach more without all of them being read again.
+    /// By lease, a grant known to cover all of its keys, so that attaching another key need not reread them all.
     ///
-    /// Looked up by lease, never iterated; void with the users they are of.
+    /// Never iterated; cleared on every change of the auth tables.
     private var grants: [Int64: AuthState.Grant] = [:]
     #if SIMULATION
-        /// What they said when the open batch began.
+        /// The state when the open batch began.
         private(set) var stateOfBatch: AuthState?
     #endif
 
@@ -26,13 +26,12 @@ struct AuthRegistry {
     }
 
     #if SIMULATION
-        /// A batch begins.
         mutating func beginBatch() { stateOfBatch = state }
     #endif
 
-    /// Changes the tables; from here on requests are checked against what they say then.
+    /// Changes the tables; later requests are checked against the new state.
     ///
-    /// - Parameter raisesRevision: whether it is a change of what users and roles say (A2).
+    /// - Parameter raisesRevision: whether the change affects users or roles, and so raises the auth revision (A2).
     mutating func write(
         raisesRevision: Bool = true, _ body: (AuthTable) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -47,10 +46,9 @@ struct AuthRegistry {
     /// Whether a grant is known to cover every key of a lease.
     func covers(_ lease: Int64, _ grant: AuthState.Grant) -> Bool { grants[lease] === grant }
 
-    /// Notes that a grant covers every key of a lease.
     mutating func note(_ grant: AuthState.Grant, covering lease: Int64) { grants[lease] = grant }
 
-    /// Notes that a key hangs on a lease: whoever may write all others of it need not be allowed to write this one.
+    /// Drops a lease's cached grant if it does not allow writing a newly attached key.
     mutating func attached(_ key: Bytes, to lease: Int64) {
         guard !grants.isEmpty, let grant = grants[lease],
             !grant.writable.covers(KeyBounds(start: key, end: .single))
@@ -58,6 +56,6 @@ struct AuthRegistry {
         grants[lease] = nil
     }
 
-    /// Notes that a lease has ended: the next one of its id has other keys.
+    /// Drops the cached grant of a removed lease, because its id may be reused with other keys.
     mutating func ended(_ lease: Int64) { grants[lease] = nil }
 }

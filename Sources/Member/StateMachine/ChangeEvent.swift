@@ -1,5 +1,5 @@
 // ChangeEvent.swift: what a committed batch changed, as watches see it.
-// Belongs here: the shared, immutable record. Never here: who watches (WatchIndex.swift).
+// Belongs here: the shared, immutable record. Never here: the watchers (WatchIndex.swift).
 // Source: Rules.md W8, W10.
 
 package import Etcd
@@ -11,13 +11,13 @@ package struct ChangeEvent: Sendable {
     /// The new value; empty for a deletion.
     package let value: Bytes
     package let record: KeyRecord
-    /// The key's change before this one; raw value 0 if there was none.
+    /// The revision of the key's previous change; raw value 0 if there was none.
     package let previous: PackedRevision
 
-    /// Whether this put began a generation: such an event never has a previous value (W8).
+    /// Whether this put created the key; such an event never has a previous value (W8).
     package var isCreation: Bool { record.version == 1 }
 
-    /// The memory an event keeps alive, about.
+    /// The approximate memory that the event retains.
     var byteCount: Int { key.count + value.count + MemoryLayout<ChangeEvent>.size }
 }
 

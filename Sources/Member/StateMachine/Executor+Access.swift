@@ -1,15 +1,14 @@
-// Executor+Access.swift: whether a request may be carried out, against the tip it is carried out on.
-// Belongs here: what the need of its method means for each request. Never here: the needs (Auth/AccessTable.swift).
+// Executor+Access.swift: authorizes a request against the tip on which it will execute.
+// Belongs here: applying a method's access requirement. Never here: the requirements (Auth/AccessTable.swift).
 // Source: Rules.md A5-A9: etcd checks when it applies, against the auth revision the request was admitted with.
 
 package import Etcd
 internal import Storage
 
 extension Executor {
-    /// Users, roles and permissions as stored.
     package var auth: AuthState { authRegistry.state }
 
-    /// Refuses what its caller may not ask for, where calls are checked.
+    /// Throws if auth is enabled and the principal is not permitted to make the request.
     package func authorize(
         _ body: ReplicaRequest.Body, by principal: Principal
     ) throws(RequestFailure) {
@@ -23,7 +22,7 @@ extension Executor {
         switch method.access.requirement {
         case .nothing: return
         case .user: _ = try refusing { () throws(EtcdError) in try auth.checkUser(caller) }
-        // Whatever is asked about is read elsewhere: here only "root" may.
+        // Reads of a caller's own user or roles are served elsewhere, so here `rootOrOwn` also requires root.
         case .root, .rootOrOwn:
             try refusing { () throws(EtcdError) in try auth.checkRoot(caller) }
         case .alarm: try authorizeAlarm(body, caller)
@@ -65,16 +64,16 @@ extension Executor {
         case .leaseKeepAlive(let request): try checkWritableKeys(ofLease: request.id, access)
         case .leaseTimeToLive(let request):
             if request.keys { try checkReadableKeys(ofLease: request.id, access) }
-        // The member that was asked has looked at the keys of all of them; see `authorizeLeaseList`.
+        // The member that received the request has checked the keys of all leases; see `authorizeLeaseList`.
         case .leaseLeases: break
-        // Nothing else has this need.
+        // No other request has the `keys` requirement.
         default: throw .refused(.permissionDenied)
         }
     }
 
-    /// Refuses the list of leases to whoever may not read every key that hangs on one.
+    /// Refuses the lease list to a caller that may not read every key attached to a lease.
     ///
-    /// For lists that another member asks for: those of older releases leave that to the leader.
+    /// Used for forwarded requests, because members of older releases leave this check to the leader.
     func authorizeLeaseList(by principal: Principal) throws(RequestFailure) {
         guard auth.isEnabled, let caller = principal.caller else { return }
         let grant = try refusing { () throws(EtcdError) in try auth.checkUserAndRevision(caller) }

@@ -1,12 +1,12 @@
 // Executor+Auth.swift: users, roles, permissions and logins, as rows.
-// Belongs here: what each change checks and writes. Never here: who may ask for it (Executor+Access.swift), passwords.
+// Belongs here: each change's checks and writes. Never here: authorization (Executor+Access.swift), password hashing.
 // Source: Rules.md A1-A3, A10-A12, A14. Nothing is written before the last check.
 
 internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Carries out a change of the auth tables.
+    /// Executes a change of the auth tables.
     func change(_ command: AuthCommand) throws(RequestFailure) -> [UInt8] {
         switch command {
         case .enable: try enableAuth()
@@ -29,17 +29,17 @@ extension Executor {
         return writer.take()
     }
 
-    // MARK: the whole
+    // MARK: enabling and disabling
 
     private func enableAuth() throws(RequestFailure) {
         guard !auth.isEnabled else { return }
         guard let root = auth.user(AuthState.root) else { throw .refused(.rootUserNotFound) }
         guard root.roles.contains(AuthState.root) else { throw .refused(.rootRoleNotGranted) }
-        // Anybody may call this, and the root of v3 then has every key of v2.
+        // Any client may enable v3 auth, and v3's root would then bypass v2 auth on every v2 key.
         guard try !storing({ () throws(StorageError) in try v2.isAuthEnabled() }) else {
             throw .refused(.v2AuthEnabled)
         }
-        // The revision stays: what users and roles say is not changed by it (A2).
+        // The auth revision stays the same, because users and roles do not change (A2).
         try writeAuth(raisesRevision: false) { (table) throws(StorageError) in
             try table.setEnabled(true)
         }
@@ -86,7 +86,7 @@ extension Executor {
 
     private func grantRole(_ role: [UInt8], to name: [UInt8]) throws(RequestFailure) {
         let row = try user(name)
-        // Anybody may be given the role "root", which need not exist (A1).
+        // The role "root" can be granted even if it does not exist (A1).
         if role != AuthState.root { _ = try self.role(role) }
         guard !row.roles.contains(role) else { return }
         guard row.roles.count < AuthLimits.rolesPerUserMax else {
@@ -126,7 +126,7 @@ extension Executor {
         guard let given = request.permission else { throw .refused(.permissionNotGiven) }
         guard given.namesKeys else { throw .refused(.invalidAuthManagement) }
         let row = try role(request.role.utf8Bytes)
-        // Nobody could tell what an unknown kind allows.
+        // An unknown permission type has no defined meaning.
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
             throw .refused(.invalidAuthManagement)
         }
@@ -159,7 +159,7 @@ extension Executor {
 
     // MARK: logins
 
-    /// Notes a login whose password the asking member found to be right.
+    /// Records a login whose password the receiving member has already verified.
     private func login(_ request: LoginRequest) throws(RequestFailure) -> [UInt8] {
         guard auth.isEnabled else { throw .refused(.authNotEnabled) }
         let name = request.name.utf8Bytes
@@ -175,7 +175,7 @@ extension Executor {
         return writer.take()
     }
 
-    /// Ends logins whose time is over.
+    /// Removes expired logins.
     func endLogins(_ digests: [[UInt8]]) throws(RequestFailure) {
         try storing { () throws(StorageError) in try logins.end(digests) }
     }
@@ -198,7 +198,6 @@ extension Executor {
         return row
     }
 
-    /// Changes the tables; from here on requests are checked against what they say then.
     private func writeAuth(
         raisesRevision: Bool = true, _ body: (AuthTable) throws(StorageError) -> Void
     ) throws(RequestFailure) {
@@ -209,7 +208,7 @@ extension Executor {
 }
 
 extension WirePermission {
-    /// Whether a key can lie in its range (A11).
+    /// Whether the permission's range can contain any key (A11).
     package var namesKeys: Bool {
         guard !key.isEmpty else { return false }
         guard case .before(let end) = KeyBounds(key: key, rangeEnd: rangeEnd).end else {
@@ -220,6 +219,6 @@ extension WirePermission {
 }
 
 extension String {
-    /// The bytes of a name, which compare as etcd compares names: two texts that look alike are two names.
+    /// The name's bytes, for comparing as etcd does; Swift's `==` would equate canonically equivalent Unicode strings.
     package var utf8Bytes: [UInt8] { Array(utf8) }
 }

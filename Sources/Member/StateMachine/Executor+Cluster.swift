@@ -1,8 +1,7 @@
 // Executor+Cluster.swift: membership requests, as rows of the tables `member` and `removed_member`.
-// Belongs here: what each request checks and writes. Never here: the counts of quorums
-// (ReconfigurationRules), who votes in Raft (Replica), the syntax of URLs (RequestRouter).
-// Source: Rules.md K1-K7, K9, G4, G17. The members in the tables and those that vote come from
-// the same log entry, so they can't differ.
+// Belongs here: each request's checks and writes. Never here: quorum arithmetic (ReconfigurationRules), Raft's
+// configuration (Replica), URL syntax (RequestRouter).
+// Source: Rules.md K1-K7, K9, G4, G17. The tables and Raft's configuration change in one entry, so they can't differ.
 
 package import Etcd
 package import Storage
@@ -22,8 +21,8 @@ extension Executor {
         try refuseUsedID(id)
         try refuseUsedURLs(request.peerURLs, except: nil)
         if request.isLearner { try refuseTooManyLearners(members) }
-        // Nobody votes before it is there: its vote could be needed to commit its addition, and it can't start
-        // before that is committed (K4).
+        // A new member starts without a vote: otherwise its vote could be needed to commit its own addition, and it
+        // can't start before that is committed (K4).
         try write(
             MemberRow(
                 id: id, name: "", peerURLs: request.peerURLs, clientURLs: [],
@@ -31,7 +30,7 @@ extension Executor {
         return memberAddResponse(try member(id))
     }
 
-    /// Adds a member that runs and has asked for it, as a learner.
+    /// Adds a running member that has asked to join, as a learner.
     func addLearner(
         name: String, peerURLs: [String], nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
@@ -67,8 +66,8 @@ extension Executor {
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
         var row = try member(request.id)
         guard row.isLearner else { throw .refused(.memberNotLearner) }
-        // A voter whose disk is lost must be told from one that never started, by what it published
-        // (BootstrapPlan): so nobody votes before that.
+        // A member must publish its client URLs before it votes, because `BootstrapPlan` uses them to distinguish a
+        // voter that lost its disk from a member that never started.
         guard clusterView().isCaughtUp(row.id), !row.clientURLs.isEmpty else {
             throw .refused(.learnerNotReady)
         }
@@ -78,7 +77,7 @@ extension Executor {
         return memberListResponse()
     }
 
-    /// Notes what a member publishes at its start (K9); nothing is written if it is known.
+    /// Stores the name and client URLs that a member publishes at startup (K9), unless they are unchanged.
     func publishMember(_ request: PublishMemberRequest) throws(RequestFailure) -> [UInt8] {
         let known = try member(request.id)
         var row = known
@@ -89,10 +88,10 @@ extension Executor {
         return []
     }
 
-    /// Puts a fresh identity in the place of a member that lost its disk, in one step.
+    /// Atomically replaces a member that lost its disk with a member that has a new id.
     ///
-    /// The new member begins as a learner, so the quorum never counts one that has nothing, and becomes a
-    /// voter once it has caught up, if the old one was.
+    /// The new member starts as a learner, so that the quorum never counts a member without data. If the old member was
+    /// a voter, the new member is promoted once it has caught up.
     func replaceMember(
         _ request: MemberReplaceRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
@@ -103,7 +102,7 @@ extension Executor {
         #if SIMULATION
             if ServerBug.lostIDKept.isPlanted { return memberAddResponse(old) }
         #endif
-        // The new one needs no vote that the others do not have without the old one.
+        // The replacement does not vote yet, so the quorum check is the same as for removing the old member.
         try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(old.id) }
         let id = ClusterIdentity.addedMemberID(peerURLs: old.peerURLs, nonce: nonce)
         try refuseUsedID(id)
@@ -137,7 +136,7 @@ extension Executor {
         return row
     }
 
-    // An id that was removed never comes back (K5, G18).
+    // A removed id is never reused (K5, G18).
     private func refuseUsedID(_ id: UInt64) throws(RequestFailure) {
         let isRemoved = try storing { () throws(StorageError) in try memberRegistry.wasRemoved(id) }
         guard !isRemoved else { throw .refused(.memberNotFound) }
@@ -164,7 +163,7 @@ extension Executor {
         try storing { () throws(StorageError) in try memberRegistry.set(row) }
     }
 
-    // MARK: answers, whose headers have revision 0 (G4)
+    // MARK: responses, whose headers have revision 0 (G4)
 
     private func memberAddResponse(_ row: MemberRow) -> [UInt8] {
         var writer = ProtoWriter()
@@ -181,7 +180,7 @@ extension Executor {
 }
 
 extension WireMember {
-    /// A stored member as clients see it: one that joins is the voter that they asked for.
+    /// Converts a stored member for clients; a joining member appears as the voter that they asked for.
     package init(_ row: MemberRow) {
         self = .with {
             ($0.id, $0.name, $0.isLearner) = (row.id, row.name, row.role == .learner)
@@ -191,7 +190,7 @@ extension WireMember {
 }
 
 extension MemberRow {
-    /// A member as another member's answer shows it.
+    /// Converts a member from a peer's response.
     package init(_ member: WireMember) {
         self.init(
             id: member.id, name: member.name, peerURLs: member.peerURLs,

@@ -61,7 +61,7 @@ extension Executor {
         writer.endDeleteRangeResponse(from: start, header(visibleRevision), deleted: Int64(count))
     }
 
-    /// Writes what is about to be deleted into the response.
+    /// Appends the previous key-value pairs to the response, before they are deleted.
     private func appendDeleted(_ chunk: DeletionChunk, in writer: inout ProtoWriter) throws(RequestFailure) {
         for (_, record) in chunk.keys {
             sendHeartbeatsIfDue()
@@ -88,8 +88,8 @@ extension Executor {
         _ request: DeleteRangeRequest, startingWith chunk: DeletionChunk, keysMax: Int,
         responseBytesSoFar: Int
     ) throws(RequestFailure) {
-        // Counting is several times faster than a scan, and all writes wait meanwhile. But only a scan stops at the
-        // limit in bytes, which long keys reach first.
+        // All writes wait for this check, and counting is several times faster than scanning. But only a scan stops at
+        // the byte limit, which long keys reach first.
         if !chunk.hasLongKeys, keysMax > ReplicaLimits.changesPerBatchMax,
             try hasMoreKeys(than: keysMax, in: request.bounds)
         {
@@ -134,7 +134,7 @@ extension Executor {
         }
     }
 
-    /// Deletes a live key and notes the event.
+    /// Deletes a live key and records the event.
     func delete(_ key: Bytes, _ record: KeyRecord) throws(StorageError) {
         let revision = try key.withUnsafeBytes { (bytes) throws(StorageError) in
             try keys.delete(bytes, replacing: record)

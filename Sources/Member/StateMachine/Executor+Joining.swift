@@ -1,15 +1,15 @@
-// Executor+Joining.swift: members that add themselves, and how many there are to be.
-// Belongs here: what each request checks and writes. Never here: who may ask (JoinGate.swift), what the leader does by
-// itself (Replica+ScaleDown.swift).
+// Executor+Joining.swift: members that add themselves, and the desired cluster size.
+// Belongs here: each request's checks and writes. Never here: authorization (JoinGate.swift), automatic removal
+// (Replica+ScaleDown.swift).
 
 internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Gives a member without data an identity.
+    /// Assigns an id to a member without data.
     ///
-    /// Who has the peer URLs of a member takes its place: its data is lost, or it never had any. The old id never votes
-    /// again. Anybody else becomes a learner, which the leader lets vote once that helps.
+    /// A joiner with the peer URLs of an existing member replaces that member, which lost its data or never had any;
+    /// the old id never votes again. Any other joiner becomes a learner, which the leader promotes when needed.
     func joinMember(
         _ request: MemberReplaceRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
@@ -20,12 +20,12 @@ extension Executor {
             }
             return try replaceMember(replacement, nonce: nonce)
         }
-        // The joining member says so in its own words.
+        // The joining member turns this generic error into a specific message.
         guard try !desiredMembership().isSurplus(joining: request.name) else { throw .refused(.notCapable) }
         return try addLearner(name: request.name, peerURLs: request.peerURLs, nonce: nonce)
     }
 
-    /// Notes how many members there are to be, unless something newer is known; answers with what counts.
+    /// Stores the desired cluster size unless a newer one is known, and responds with the size in effect.
     func declareMembers(_ request: DeclareMembersRequest) throws(RequestFailure) -> [UInt8] {
         let version = try storing { () throws(StorageError) in
             try meta.value(.declaredVersion) ?? 0
@@ -49,7 +49,7 @@ extension Executor {
         }.encoded()
     }
 
-    /// The members as the tip has them, and how many there are to be.
+    /// Returns the members and the desired cluster size on the tip.
     private func desiredMembership() throws(RequestFailure) -> DesiredMembership {
         let declared = try storing { () throws(StorageError) in try DeclaredMembers(meta) }
         return DesiredMembership(members: members, declared: declared)

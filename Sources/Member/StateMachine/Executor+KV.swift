@@ -1,5 +1,5 @@
 // Executor+KV.swift: puts, alone or inside a transaction.
-// Belongs here: checks against the store, answers, events. Never here: revisions (KeyWriter).
+// Belongs here: checks against the store, responses, events. Never here: revisions (KeyWriter).
 // Source: Rules.md P1-P6.
 
 internal import Etcd
@@ -8,7 +8,7 @@ internal import Storage
 extension Executor {
     func put(_ request: PutRequest) throws(RequestFailure) -> [UInt8] {
         try admit(cost: Executor.cost(of: request))
-        // Again: where space is short the event loop leaves the form to be looked at second (P6).
+        // Validate here too: over quota the event loop skips validation, because etcd checks the quota first (P6).
         do throws(EtcdError) {
             try request.validate()
         } catch {
@@ -23,7 +23,7 @@ extension Executor {
     func put(
         _ request: PutRequest, header: ResponseHeader, into writer: inout ProtoWriter
     ) throws(RequestFailure) {
-        // Deletions before it in a transaction may have taken all the room.
+        // Earlier deletions in the transaction may have used up the limit on changes.
         guard keys.changeCount < settings.changesPerRequestMax else {
             throw .refused(.requestTooLarge)
         }
@@ -77,11 +77,11 @@ extension Executor {
         }
     }
 
-    /// A header and a few numbers.
+    /// The typical size of a response: a header and a few numbers.
     package static let responseBytesExpected = 64
 }
 
 extension PutRequest {
-    /// Whether what the key is now decides about the put or is shown in its answer.
+    /// Whether the put depends on the key's current record, or returns it.
     fileprivate var needsFormer: Bool { prevKV || ignoreValue || ignoreLease }
 }

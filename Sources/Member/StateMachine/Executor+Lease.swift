@@ -1,12 +1,12 @@
-// Executor+Lease.swift: granting, revoking and writing down leases.
-// Belongs here: what goes through the log. Never here: keep-alives and expiry (Replica+Lease.swift).
+// Executor+Lease.swift: granting, revoking and checkpointing leases.
+// Belongs here: lease changes that go through the log. Never here: keepalives and TTL queries (Replica+Lease.swift).
 // Source: Rules.md L1, L2, L11.
 
 internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// The greatest time to live a client may ask for, in seconds (L1).
+    /// The maximum TTL that a client may request, in seconds (L1).
     package static let leaseTTLMax: Int64 = 9_000_000_000
 
     func grant(_ request: LeaseGrantRequest) throws(RequestFailure) -> [UInt8] {
@@ -109,15 +109,15 @@ extension Executor {
         authRegistry.ended(id)
     }
 
-    /// Gives the clock back the leases that the open batch has ended, for the batch is void.
+    /// Restores the in-memory leases that the open batch removed, because the batch is being discarded.
     func restoreEndedLeases() {
         for lease in batch.takeEndedLeases() { leases.insert(lease) }
     }
 
-    /// Revokes a lease whose time is over; one that is gone, or was granted again under its ID, is no error.
+    /// Revokes an expired lease; does nothing if the lease is gone or was granted again under the same ID.
     ///
-    /// - Parameter stepMax: the most changes in this revision, after an attempt that was too large.
-    /// - Returns: false if it has more keys than go in one revision: some of them are deleted, and the lease stays.
+    /// - Parameter stepMax: the maximum number of changes in this revision, after an attempt that was too large.
+    /// - Returns: false if the keys do not fit into one revision; then only some are deleted, and the lease stays.
     func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         allowance.begin()
@@ -151,13 +151,13 @@ extension Executor {
         return false
     }
 
-    /// Writes down what is left of a lease, so that a new leader does not start it anew (L11).
+    /// Persists a lease's remaining TTL, so that a new leader does not restart it in full (L11).
     func checkpoint(_ id: Int64) throws(RequestFailure) {
-        // One that has lost some of its keys gets no more time; one whose time is over would wait for this entry each
-        // time that it is to end.
+        // Skip a partly deleted lease, which must get no more time, and an expired lease, whose revocation would
+        // otherwise wait for a checkpoint entry at every attempt.
         guard let lease = leases[id], lease.checkpointed > 0, lease.deadline > now else { return }
-        // Rounded up: what was renewed a moment ago is written down as full, and then renewed from memory. What a new
-        // leader adds is not written down, or a lease would grow with each.
+        // Round up, so that a just-renewed lease is stored with its full TTL and can then be renewed from memory. Cap
+        // at the TTL, or each new leader's grace period would extend the lease further.
         let seconds = Int64((lease.deadline.since(now) + 999) / 1000)
         let remaining = min(max(seconds, 1), lease.timeToLive)
         try storing { () throws(StorageError) in

@@ -9,7 +9,7 @@ extension Executor {
     /// The compacted revision; -1 on a store never compacted (C2).
     var compacted: Int64 { compaction.revision }
 
-    /// Whether a compaction began since this was asked last.
+    /// Returns whether a compaction has begun since the last call.
     func takeNewCompaction() -> Bool { compaction.takeNew() }
 
     func compact(_ request: CompactionRequest) throws(RequestFailure) -> [UInt8] {
@@ -22,7 +22,7 @@ extension Executor {
         return writer.take()
     }
 
-    /// Makes a revision the compacted one, which lies ahead of the former; its rows go in steps.
+    /// Advances the compacted revision; the obsolete rows are removed later, in steps.
     func beginCompaction(at revision: Int64) throws(RequestFailure) {
         #if SIMULATION
             let revision =
@@ -33,7 +33,7 @@ extension Executor {
         try storing { () throws(StorageError) in try compactor.begin(at: revision) }
     }
 
-    /// Raises CORRUPT for this member: from now on nothing is written (M4).
+    /// Raises CORRUPT for this member, which blocks all further writes (M4).
     func raiseCorrupt() throws(RequestFailure) {
         let row = AlarmRow(member: identity.memberID, kind: AlarmType.corrupt.rawValue)
         try storing { () throws(StorageError) in try alarmRegistry.raise(row) }

@@ -1,77 +1,71 @@
-// Executor+Space.swift: what may grow the store, and the alarms that stop it.
-// Belongs here: the quota, a full disk. Never here: who may end an alarm (AlarmRegistry.swift), when a leader looks
-// (BackgroundWork), what the disk has (DiskSpaceMonitor).
+// Executor+Space.swift: admission of requests that grow the store, and the alarms that block them.
+// Belongs here: the quota, a full disk. Never here: clearing alarms (AlarmRegistry.swift), scheduling checks
+// (BackgroundWork), measuring free space (DiskSpaceMonitor).
 // Source: Rules.md M2-M4, T14, S4.
 
 package import Etcd
 package import Storage
 
-/// What the quota means in bytes.
+/// Byte thresholds derived from the quota.
 package enum QuotaThresholds {
-    /// What an empty store has in use: its tables and their indexes begin with a page each.
+    /// The bytes that an empty store uses: one page for each table and index.
     private static let emptyStoreBytes: Int64 = 18 * 4096
 
-    /// The bytes that may be in use under a quota that somebody gave, for which an empty store counts nothing.
+    /// Returns the bytes that may be in use under a configured quota, which excludes the size of an empty store.
     package static func limit(_ quota: Int64) -> Int64 {
         let (limit, overflows) = quota.addingReportingOverflow(emptyStoreBytes)
         return overflows ? .max : limit
     }
 
-    /// An alarm of the quota ends when no more than this is in use: nine tenths, so that it does not come
-    /// and go with every put.
+    /// The usage at which a quota alarm clears: 90%, so that the alarm does not flap with every put.
     static func low(_ quota: Int64) -> Int64 { quota / 10 * 9 }
-    /// Where more is in use half-empty pages are filled anew: three quarters, so that it does not come to an alarm.
+    /// The usage above which defragmentation starts: 75%, early enough to avoid an alarm.
     static func defragmentation(_ quota: Int64) -> Int64 { quota / 4 * 3 }
 }
 
 extension Executor {
-    /// The bytes a put is taken to cost: etcd's estimate for its records (T14).
+    /// Returns the bytes that a put counts against the quota, using etcd's estimate (T14).
     package static func cost(of request: PutRequest) -> Int64 {
         Int64(256 + request.key.count + request.value.count)
     }
 
-    /// Refuses what would not fit, raising the alarm (M3), and everything while data is corrupt (M4).
+    /// Refuses a write that would not fit, raising NOSPACE (M3), and every write while CORRUPT is raised (M4).
     func admit(cost: Int64) throws(RequestFailure) {
         try refuseIfCorrupt()
         guard !isOutOfSpace else { throw .refused(.noSpace) }
         let isQuotaReached = settings.quotaBytes.map { batch.bytesInUse + cost > $0 } ?? false
         guard batch.isDiskFull || isQuotaReached else { return }
-        // An operator may have ended the one for the disk, which is still full.
+        // An operator may have cleared the alarm while the disk is still full.
         try raiseNoSpace(batch.isDiskFull ? .disk : .quota)
         throw .refused(.noSpace)
     }
 
-    /// The alarms that are raised, as stored.
     package var alarms: [AlarmRow] { alarmRegistry.rows }
 
-    /// Whether NOSPACE is raised: then nothing that makes the store grow is written (M3).
+    /// Whether NOSPACE is raised, which blocks writes that grow the store (M3).
     package var isOutOfSpace: Bool { alarmRegistry.isRaised(.noSpace) }
 
-    /// Whether data is corrupt: then nothing is written but alarms (M4).
+    /// Whether CORRUPT is raised, which blocks all writes except alarm changes (M4).
     var isCorrupt: Bool { alarmRegistry.isRaised(.corrupt) }
 
-    /// Whether NOSPACE is raised because of the quota, and goes by itself.
+    /// Whether NOSPACE was raised because of the quota, and so clears automatically.
     var hasQuotaAlarm: Bool { alarmRegistry.isRaisedByQuota }
 
     func refuseIfCorrupt() throws(RequestFailure) {
         guard !isCorrupt else { throw .refused(.corrupt) }
     }
 
-    /// Whether the alarm that the quota raised has lost its cause.
-    ///
-    /// - Parameter bytesInUse: of the published state.
+    /// Returns whether the quota alarm can be cleared, given the bytes in use in the published state.
     func isQuotaAlarmOver(bytesInUse: Int64) -> Bool {
         guard hasQuotaAlarm else { return false }
         guard let quota = settings.quotaBytes else { return true }
         return bytesInUse <= QuotaThresholds.low(quota)
     }
 
-    /// Raises NOSPACE for this member, for a cause that can go.
     func raiseNoSpace(_ cause: NoSpaceCause) throws(RequestFailure) {
         try storing { () throws(StorageError) in try alarmRegistry.raiseNoSpace(cause) }
     }
 
-    /// Ends what was raised for a cause; the alarm goes unless it has another one.
     func clearNoSpace(_ cause: NoSpaceCause) throws(RequestFailure) {
         try storing { () throws(StorageError) in try alarmRegistry.clearNoSpace(cause) }
     }

@@ -1,5 +1,5 @@
-// Executor+Txn.swift: transactions: decide, check, then write without a way back.
-// Belongs here: running the operations of the path taken. Never here: deciding it (TxnView.swift).
+// Executor+Txn.swift: executes transactions: compare, validate, then write without per-request rollback.
+// Belongs here: running the operations of the chosen branch. Never here: choosing the branch (TxnView.swift).
 // Source: Rules.md T1-T3, T11, T13, T14, G6.
 
 internal import Etcd
@@ -9,7 +9,7 @@ extension Executor {
     func txn(_ request: TxnRequest) throws(RequestFailure) -> [UInt8] {
         try refuseIfCorrupt()
         let cost = Executor.cost(of: request)
-        // As with a compaction, only the room that the log has left counts for it.
+        // Like a compaction, a claim of the compaction key is exempt from the quota and needs only log space.
         if cost > 0, !request.onlyClaimsCompaction { try admit(cost: cost) }
         let view = currentView
         let path = try view.path(of: request)
@@ -18,15 +18,15 @@ extension Executor {
         var responses = DeferredLengths(
             capacity: Executor.responseBytesExpected * operationCount, messages: 2 * operationCount)
         let before = batch.operationCount
-        // What the checks read is not counted again.
+        // Use a fresh view, so that the reads of the checks do not count against the execution's limit.
         try run(request, path, currentView, into: &responses)
         batch.countTxn(since: before)
-        // Its revision is known only now.
+        // The transaction's revision is known only after it has run.
         let responseHeader = header(revision: visibleRevision)
         return responses.take { $0.beginTxnResponse(responseHeader, succeeded: path.succeeded) }
     }
 
-    /// The tip, for a transaction that has read nothing yet.
+    /// A view of the tip with a fresh read budget.
     private var currentView: TxnView {
         TxnView(
             reader: keys.reader, revision: keys.revision, compacted: compacted,
@@ -34,7 +34,7 @@ extension Executor {
             sendHeartbeats: sendHeartbeatsIfDue)
     }
 
-    /// The larger cost of the two lists; 0 if neither puts (T14).
+    /// Returns the cost of the more expensive branch; 0 if neither branch has a put (T14).
     private static func cost(of txn: TxnRequest) -> Int64 {
         func total(_ operations: [RequestOp]) -> Int64 {
             operations.reduce(0) { sum, operation in
@@ -100,10 +100,10 @@ extension Executor {
 }
 
 extension TxnRequest {
-    /// Whether all that it may change is the key by which API servers of Kubernetes agree on who compacts.
+    /// Whether the transaction can change only the key that Kubernetes API servers use to coordinate compaction.
     ///
-    /// Each compacts only after it has written there which revision is next: for want of space it never would, and the
-    /// space would never come back (etcd-io/etcd#14595).
+    /// An API server compacts only after writing this key. If NOSPACE blocked that write, the space would never be
+    /// reclaimed (etcd-io/etcd#14595).
     package var onlyClaimsCompaction: Bool {
         success.allSatisfy(\.onlyClaimsCompaction) && failure.allSatisfy(\.onlyClaimsCompaction)
     }
@@ -121,6 +121,6 @@ extension RequestOp {
     }
 
     private static let compactionKey: Bytes = "compact_rev_key"
-    /// More than any revision takes in decimal.
+    /// An upper bound on the length of a revision in decimal.
     private static let revisionTextBytesMax = 32
 }

@@ -1,4 +1,4 @@
-// Executor.swift: carries out requests on the writer's tip, inside the open transaction of a batch.
+// Executor.swift: executes requests on the tip, inside the open transaction of a batch.
 // Belongs here: state shared by all requests, dispatch. Never here: Raft, durability, threads (Replica.swift).
 // Source: Architecture.md, "The write path", 4; Rules.md G2-G4.
 
@@ -6,7 +6,7 @@ internal import Etcd
 internal import Raft
 package import Storage
 
-/// Who this member is, in every header.
+/// The cluster and member ids that appear in every response header.
 package struct Identity: Equatable, Sendable {
     package let clusterID: UInt64
     package let memberID: UInt64
@@ -18,21 +18,21 @@ package struct Identity: Equatable, Sendable {
 
 /// Settings that decide what requests may do.
 package struct ExecutorSettings: Equatable, Sendable {
-    /// The least time to live of a lease in seconds (L1).
+    /// The minimum TTL of a lease, in seconds (L1).
     package var minimumLeaseTTL: Int64
-    /// The greatest number of bytes in use; nil for none (M3).
+    /// The maximum number of bytes in use; nil for no quota (M3).
     package var quotaBytes: Int64?
     /// Whether membership changes that could lose the quorum are refused (K3).
     package var strictReconfigCheck: Bool
-    /// The most learners at a time (K2).
+    /// The maximum number of learners (K2).
     package var maxLearners: Int
     /// Seconds that a login lives after its last use (A4).
     package var tokenTTLSeconds: UInt64
-    /// The most changes of keys that one request may make; less than the room for them in tests only.
+    /// The maximum number of key changes per request; only tests lower it.
     var changesPerRequestMax: Int
-    /// The newest format to which this member lets the cluster go.
+    /// The newest format that this member allows the cluster to use.
     package var acceptedFormat = StoreFormat.plain
-    /// Smaller values stay plain in every format; changed in tests and in the simulator only.
+    /// Smaller values are stored unencoded in every format; only tests and the simulator change this.
     var encodedBytesMin = KeyWriter.encodedBytesMin
 
     package init(
@@ -48,16 +48,16 @@ package struct ExecutorSettings: Equatable, Sendable {
         self.changesPerRequestMax = changesPerRequestMax
     }
 
-    /// How long the leader keeps a login of which it hears nothing, in milliseconds.
+    /// How long the leader keeps a login without a report that its token was used.
     var loginLifetimeMilliseconds: UInt64 {
         tokenTTLSeconds * 1000 + tokenTTLSeconds * 1000 / AuthLimits.renewalsPerLifetime
     }
 }
 
-/// Carries out requests one after another; confined to the replica loop.
+/// Executes requests one after another; confined to the replica loop.
 ///
-/// Each request validates before it writes, so that one which is refused has written nothing. What it
-/// changes is on the tip at once and visible to the next request; answers are kept until the commit.
+/// Each request validates before it writes, so a refused request has written nothing. Its changes are on the tip
+/// immediately and visible to the next request; responses are held until the commit.
 package final class Executor {
     let settings: ExecutorSettings
     let identity: Identity
@@ -67,53 +67,47 @@ package final class Executor {
     let leaseTable: LeaseTable
     let meta: MetaTable
     let times: RevisionTimeWriter
-    /// What API v2 shows.
+    /// The key tree of API v2.
     private(set) lazy var v2 =
         V2Tree(keys.reader.tree, removalsMax: settings.changesPerRequestMax) {
             [unowned self] in noteChanges(1)
         }
-    /// Users, roles and permissions as stored.
     var authRegistry: AuthRegistry
     var logins: LoginRegistry
     var leases: LeaseClock
     private var leaseIDs: LeaseIDGenerator
-    /// The alarms that are raised.
     var alarmRegistry: AlarmRegistry
-    /// The members as stored.
     var memberRegistry: MemberRegistry
-    /// What is known of the other members now; asked for by membership changes only.
+    /// Returns the current state of the peers; used only by membership changes.
     ///
-    /// Until somebody sets it nobody can be heard, so that changes are refused rather than dared.
+    /// The default reports no reachable peer, so that risky changes are refused.
     var clusterView: () -> ClusterView = { ClusterView() }
-    /// The compacted revision.
     var compaction: CompactionMark
-    /// Whether one of these members is short of disk space; a lowering of the format pauses then.
+    /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
-    /// What the open batch goes by, and what it has done.
     var batch = OpenBatch.none
     /// What the current request may delete and return.
     private(set) var limits: RequestLimits
-    /// The keys that it has deleted so far.
+    /// The number of keys that the current request has deleted so far.
     var deletionCount = 0
-    /// Bytes of the open batch's pages that SQLite has passed on to the page store.
+    /// Bytes of the open batch's pages that SQLite has written to the page store.
     var writtenBytes: () -> Int = { 0 }
     /// The processor time that the current request has left.
     let allowance = ProcessorAllowance()
-    /// How long the open batch has taken.
     private var work: BatchWork
-    /// Tells the other members that their leader lives; called in the midst of work that keeps it from its heartbeats.
+    /// Sends heartbeats; called during long work that would otherwise delay them.
     var sendHeartbeats: () -> Void
     /// Whether the last request changed keys.
     package private(set) var hasChangedKeys = false
-    /// Who answers the client: the member that it asked (G4).
+    /// The member that received the current request, whose id goes into the response header (G4).
     private var respondingMember: UInt64
 
     /// Reads the tables of the tip.
     ///
     /// - Parameters:
-    ///   - now: leases get their remaining time from here on (L7).
-    ///   - logIndex: the entry that the tip ends with.
-    ///   - sendHeartbeats: see there; called from the beginning on, for there may be millions of leases.
+    ///   - now: the time from which the leases' remaining TTLs count (L7).
+    ///   - logIndex: the index of the tip's last entry.
+    ///   - sendHeartbeats: already called during initialization, because there may be millions of leases.
     package init(
         connection: Connection, identity: Identity, settings: ExecutorSettings,
         leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: UInt64 = 0,
@@ -152,7 +146,7 @@ package final class Executor {
         self.leases = leases
     }
 
-    /// What a leader knows and no table does: the writer after this one goes on with it.
+    /// In-memory leader state that is in no table, and is carried over when the writer is reopened.
     struct CarriedState {
         fileprivate let leases: LeaseClock
         fileprivate let logins: LoginClock
@@ -164,16 +158,15 @@ package final class Executor {
         CarriedState(leases: leases, logins: logins.clock, leaseIDs: leaseIDs, v2Clock: v2.clock)
     }
 
-    /// Goes on where the writer before this one was, whose last batch is void.
+    /// Adopts the state of the previous writer, whose last batch was discarded.
     func resume(with carriedState: CarriedState) {
         leases.keepDeadlines(of: carriedState.leases)
         logins.keepDeadlines(of: carriedState.logins)
-        // An id is given out once: whoever had it before may still keep it alive, or revoke it.
+        // Never issue an id twice: its previous holder could still renew or revoke the new lease.
         leaseIDs = carriedState.leaseIDs
         v2.clock.resume(from: carriedState.v2Clock)
     }
 
-    /// Begins a batch.
     package func beginBatch(
         now: Tick, term: UInt64, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
         logIndex: UInt64 = 0, budget: MemoryBudget = MemoryBudget()
@@ -189,10 +182,8 @@ package final class Executor {
         #endif
     }
 
-    /// The time of the open batch.
     var now: Tick { batch.now }
 
-    /// What has been read of the tip so far.
     private var readCounters: BatchWork.ReadCounters {
         BatchWork.ReadCounters(steps: keys.reader.work, pageLoads: keys.reader.connection.pageLoads)
     }
@@ -200,7 +191,7 @@ package final class Executor {
     /// Changes of keys in the open batch; deletions of long keys count several times.
     package var changesInBatch: Int { work.changeCount }
 
-    /// How long the open batch has taken, in changes of keys.
+    /// The estimated duration of the open batch, in units of key changes.
     var workInBatch: Int { work.total(at: readCounters) }
 
     /// Whether the open batch has taken so much time or memory that further requests wait for the next one.
@@ -209,7 +200,7 @@ package final class Executor {
             || writtenBytes() >= batch.budget.batchPageBytes / 4
     }
 
-    /// Whether the open batch has taken so long that the connections need their turn.
+    /// Whether the open batch has run so long that the replica must yield to network I/O.
     var isBatchLong: Bool {
         workInBatch >= ReplicaLimits.changesPerBatchMax || keys.reader.connection.isOverdue
     }
@@ -221,41 +212,34 @@ package final class Executor {
             what: "a batch for the memory limit of \(batch.budget.limitBytes >> 20) MiB")
     }
 
-    /// Takes the length of the turn that ends now, in milliseconds.
     func turnEnded(after milliseconds: UInt64) {
         work.turnEnded(after: milliseconds, at: readCounters)
     }
 
-    /// Counts changes of keys.
     func noteChanges(_ count: Int) {
         work.add(changes: count)
         sendHeartbeatsIfDue()
     }
 
-    /// Counts an answer of the open batch.
     func noteResponse(byteCount: Int) { work.add(responseBytes: byteCount) }
 
-    /// Has the other members hear of this one if the open batch has taken long since they last did.
-    ///
-    /// One request may change or read so much that they would take its leader for gone.
+    /// Sends heartbeats if enough work has accumulated; otherwise one large request could trigger an election.
     func sendHeartbeatsIfDue() {
         if work.takeHeartbeatDue(at: readCounters) { sendHeartbeats() }
     }
 
-    /// What readers of the tip will find in its header.
+    /// The state header for the tip's current contents.
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
             spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds), format: converter.state.current)
     }
 
-    /// Hands over the batch's changes.
     func takeEvents() -> [ChangeEvent]? { batch.takeEvents() }
 
-    /// Hands over what the batch did to keys.
     func takeOperations() -> KeyOperations { batch.takeOperations() }
 
-    /// An id that no lease has.
+    /// Returns an unused lease id.
     func makeLeaseID() -> Int64 {
         while true {
             let id = leaseIDs.next()
@@ -263,26 +247,25 @@ package final class Executor {
         }
     }
 
-    /// A header at a revision, of the member that the client of the present request asked (G4).
+    /// Returns a response header with the id of the member that received the current request (G4).
     func header(revision: Int64) -> ResponseHeader {
         header(revision: revision, respondingAs: respondingMember)
     }
 
-    /// A header at a revision, of a member (G4).
     func header(revision: Int64, respondingAs member: UInt64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: member, revision: revision,
             raftTerm: batch.term)
     }
 
-    /// The revision an answer inside a transaction shows: one more as soon as something changed (T2).
+    /// The revision that a response inside a transaction shows: one higher once the transaction has changed a key (T2).
     var visibleRevision: Int64 { keys.hasChanges ? keys.nextRevision : keys.revision }
 
-    /// Carries out one request that changes the store, or reads it in the order of the log.
+    /// Executes one request that changes the store, or reads it in log order.
     ///
-    /// Whether its caller may ask for it comes first: who may not write causes no alarm either.
+    /// Authorization comes first, so that an unauthorized write cannot raise an alarm.
     /// - Parameters:
-    ///   - member: the one that the client asked; nil for this one.
+    ///   - member: the member that received the request from its client; nil for this member.
     ///   - isRetry: whether a leader failed while it had this request.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
@@ -340,7 +323,7 @@ package final class Executor {
 }
 
 extension Lease {
-    /// A lease as it is stored, under a new leader.
+    /// Restores a stored lease on a new leader.
     fileprivate init(_ row: LeaseRow, now: Tick, grace: UInt64, entry: UInt64) {
         #if SIMULATION
             if ServerBug.leaseEndsWithLeader.isPlanted {
@@ -350,7 +333,7 @@ extension Lease {
                 return
             }
         #endif
-        // Nobody may keep one alive of which some keys are gone: its time is over.
+        // A remaining time of 0 marks a partly deleted lease, which must stay expired and gets no grace period.
         let left = row.remaining > 0 ? UInt64(row.remaining) * 1000 + grace : 0
         self.init(
             id: row.id, timeToLive: row.timeToLive, deadline: now.advanced(milliseconds: left),
@@ -362,12 +345,12 @@ extension Lease {
 package struct LeaseIDGenerator: Sendable {
     private var generator: SeededGenerator
 
-    /// - Parameter seed: differs between starts and members, so that ids do.
+    /// - Parameter seed: differs between starts and members, so that the generated ids differ too.
     package init(seed: UInt64) {
         generator = SeededGenerator(seed: seed)
     }
 
-    /// A positive number, well spread.
+    /// Returns a pseudorandom positive id.
     mutating func next() -> Int64 {
         max(1, Int64(generator.next() & UInt64(Int64.max)))
     }

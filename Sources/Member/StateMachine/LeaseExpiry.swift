@@ -1,18 +1,17 @@
-// LeaseExpiry.swift: what went when the time of a lease was over, for whoever asks who deleted a key.
-// Belongs here: what is told of it. Never here: ending leases (Executor+Lease.swift), the line (AuditRecord.swift).
+// LeaseExpiry.swift: the keys that a lease's expiry deleted, for the audit log.
+// Belongs here: the reported data. Never here: expiring leases (Executor+Lease.swift), log format (AuditRecord.swift).
 
 package import Etcd
 
-/// Keys that the leader deleted in one revision because the time of their lease was over.
+/// The keys that the leader deleted in one revision because their lease expired.
 package struct LeaseExpiry {
     package let lease: Int64
-    /// That of the deletions; the store's if the lease had no keys.
+    /// The revision of the deletions; the store's current revision if the lease had no keys.
     package let revision: Int64
-    /// The first `keysMax` of the keys, in their order.
+    /// The first `keysMax` deleted keys, in key order.
     package let keys: [Bytes]
-    /// How many keys there were.
+    /// The total number of deleted keys.
     package let keyCount: Int
 
-    /// Keys that are told one by one.
     static let keysMax = 32
 }

@@ -1,27 +1,27 @@
-// LeaseKeyCheck.swift: whether a caller may read every key that hangs on a lease, in steps.
-// Belongs here: the walk over these keys. Never here: the list of leases itself (LeaseService.swift).
+// LeaseKeyCheck.swift: checks, in steps, whether a caller may read every key that is attached to a lease.
+// Belongs here: the scan of these keys. Never here: the list of leases itself (LeaseService.swift).
 // Source: Rules.md A8.
 
 package import Etcd
 package import Storage
 
-/// A look at the keys of all leases on one reader, inside its transaction.
+/// A permission check over the keys of all leases, within one reader's transaction.
 package final class LeaseKeyCheck {
     private static let keysPerStep = 5_000
 
     private let access: KeyAccess?
-    // Of all leases at once: to ask for each takes long even where they have none.
+    // One statement for all leases, because a query per lease is slow even for leases without keys.
     private let keys: Statement
-    /// Why the caller may not know of the leases; nil if nothing was found against it.
+    /// Why the caller may not list the leases; nil if no forbidden key was found.
     package private(set) var refusal: EtcdError?
 
-    /// - Parameter access: what the caller may do; nil if calls are not checked.
+    /// - Parameter access: the caller's permissions; nil if auth is disabled.
     package init(reader: KeyReader, access: KeyAccess?) throws(StorageError) {
         self.access = access
         keys = try reader.leasedKeys()
     }
 
-    /// Looks at a bounded number of keys; true when it is decided.
+    /// Checks a bounded number of keys; returns true when the check is complete.
     package func step() throws(StorageError) -> Bool {
         guard let access, !access.isRoot else { return true }
         for _ in 0..<Self.keysPerStep {
@@ -40,7 +40,7 @@ package final class LeaseKeyCheck {
         return false
     }
 
-    /// Ends the statement between two steps, of which the next has to follow in the same transaction.
+    /// Resets the statement between steps and keeps its position; the next step must run in the same transaction.
     package func suspend() {
         guard keys.hasRow else { return }
         let (key, lease) = (Array(keys.bytes(0)), keys.integer(1))
@@ -49,7 +49,7 @@ package final class LeaseKeyCheck {
         key.withUnsafeBytes { keys.bind(2, copying: $0) }
     }
 
-    /// Frees the statement of a look that is given up.
+    /// Releases the statement when the check is finished or abandoned.
     package func close() {
         keys.reset()
     }

@@ -6,15 +6,12 @@
 internal import Etcd
 internal import Storage
 
-/// The logins as the writer has them.
 struct LoginRegistry {
     private let table: AuthTokenTable
-    /// When logins that nobody uses end.
+    /// The expiry deadlines of the logins.
     private(set) var clock: LoginClock
 
-    /// Reads the table: all have their full time from now on, for whoever led before knew when they were used.
-    ///
-    /// - Parameter onRow: called for each row.
+    /// Loads the table and gives every login a full lifetime, because only the previous leader knew when each was used.
     init(
         connection: Connection, lifetimeMilliseconds: UInt64, now: Tick, onRow: () -> Void = {}
     ) throws(StorageError) {
@@ -30,9 +27,9 @@ struct LoginRegistry {
         self.clock = clock
     }
 
-    /// Adds a login; if there are too many, the one that was unused for longest ends.
+    /// Adds a login, evicting the least recently used login if there are too many.
     ///
-    /// Clients of Go log in for each stream: refused, they would lose it. Whose login ended logs in again.
+    /// Go clients log in for each stream, and a refusal would break that stream; an evicted client just logs in again.
     mutating func add(_ row: AuthTokenRow, now: Tick, countMax: Int = AuthLimits.loginsMax)
         throws(StorageError)
     {
@@ -45,24 +42,22 @@ struct LoginRegistry {
         clock.add(row.digest, of: row.user, now: now)
     }
 
-    /// Gives a login its full time again; unknown is no error.
+    /// Restarts a login's lifetime; an unknown digest is ignored.
     mutating func renew(_ digest: [UInt8], now: Tick) { clock.renew(digest, now: now) }
 
-    /// Takes over the deadlines of logins that the former writer knew as well.
+    /// Adopts the previous writer's deadlines for the logins that still exist.
     mutating func keepDeadlines(of former: LoginClock) { clock.keepDeadlines(of: former) }
 
-    /// Ends logins; ended already is no error.
+    /// Removes logins; unknown digests are ignored.
     mutating func end(_ digests: [[UInt8]]) throws(StorageError) {
         for digest in digests { try table.remove(digest: digest) }
         digests.forEach { clock.remove($0) }
     }
 
-    /// Ends a user's logins.
     mutating func endAll(of user: [UInt8]) throws(StorageError) {
         try end(clock.removeAll(of: user))
     }
 
-    /// Ends all logins.
     mutating func endAll() throws(StorageError) {
         try table.removeAll()
         clock.removeAll()

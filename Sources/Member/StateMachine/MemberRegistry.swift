@@ -5,13 +5,12 @@
 
 internal import Storage
 
-/// The members as the writer has them.
 struct MemberRegistry {
     private let table: MemberTable
     private let removed: RemovedMemberTable
-    /// By ascending id.
+    /// Sorted by ascending id.
     private(set) var rows: [MemberRow]
-    /// Whether the open batch has changed them, or wants everybody to look at them again.
+    /// Whether every member must reload the membership once the open batch is committed.
     private(set) var hasChanged = false
 
     init(connection: Connection) throws(StorageError) {
@@ -20,29 +19,27 @@ struct MemberRegistry {
         rows = try table.all()
     }
 
-    /// A batch begins.
     mutating func beginBatch() { hasChanged = false }
 
-    /// The member of this id.
     subscript(id: UInt64) -> MemberRow? { rows.first { $0.id == id } }
 
-    /// Whether there was a member of this id, which never comes back.
+    /// Returns whether this id belonged to a removed member; such an id is never reused.
     func wasRemoved(_ id: UInt64) throws(StorageError) -> Bool { try removed.contains(id) }
 
-    /// Adds a member or rewrites it.
+    /// Inserts or updates a member.
     mutating func set(_ row: MemberRow) throws(StorageError) {
         try table.set(row)
         try reload()
     }
 
-    /// Removes a member for good.
+    /// Removes a member permanently.
     mutating func remove(_ id: UInt64) throws(StorageError) {
         try table.remove(id)
         try removed.add(id)
         try reload()
     }
 
-    /// Has all members look at the tables again.
+    /// Rereads the rows, and marks the batch as changing the membership.
     mutating func reload() throws(StorageError) {
         rows = try table.all()
         hasChanged = true

@@ -1,30 +1,28 @@
-// OpenBatch.swift: what a batch goes by, and what is told of it once it is committed.
-// Belongs here: what begins and ends with the batch. Never here: how long it takes (BatchWork.swift), the batch once it
-// is proposed (BatchesInFlight.swift).
+// OpenBatch.swift: the inputs of the executing batch, and the results that are reported when it commits.
+// Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchesInFlight.swift).
 
-/// The batch that is being carried out, or was last.
+/// The batch that is being executed, or was executed last.
 struct OpenBatch {
-    /// One time for all of its requests.
+    /// The time that all requests of the batch use.
     let now: Tick
     let term: UInt64
-    /// The log index that it will have.
+    /// The log index that the batch will have.
     let logIndex: UInt64
     /// Bytes of the database that hold data, as published.
     let bytesInUse: Int64
     let isDiskFull: Bool
-    /// Changes in order; nil where no loop wants them.
+    /// The changes in order; nil if no event loop has watches, or they exceeded `eventBytesLeft`.
     private var events: [ChangeEvent]?
-    /// What further events may take; watches read a batch with more from the store.
+    /// The remaining memory budget for events; beyond it, watches read the batch from the store.
     private var eventBytesLeft: Int
     /// The smallest budget among the members.
     let budget: MemoryBudget
-    /// What was done to keys.
     private var operations = KeyOperations()
-    /// Leases that it has ended, as they were before.
+    /// The leases that the batch has removed, in their previous state.
     private var endedLeases: [Lease] = []
-    /// What it has deleted because the time of leases was over.
+    /// The deletions caused by lease expiry.
     private(set) var expiries: [LeaseExpiry] = []
-    /// Leases that it has granted.
+    /// The ids of the leases that the batch has granted.
     private(set) var grants: [Int64] = []
 
     init(
@@ -37,7 +35,7 @@ struct OpenBatch {
         events = recordsEvents ? [] : nil
     }
 
-    /// What there is before the first batch.
+    /// A placeholder for the time before the first batch.
     static var none: OpenBatch {
         OpenBatch(
             now: Tick(milliseconds: 0), term: 0, logIndex: 0, bytesInUse: 0, isDiskFull: false,
@@ -46,7 +44,7 @@ struct OpenBatch {
 
     // MARK: keys
 
-    /// Notes a change, which is not even made where nobody wants it.
+    /// Records an event, which is not even constructed unless events are being recorded.
     mutating func add(_ event: @autoclosure () -> ChangeEvent) {
         guard events != nil else { return }
         let event = event()
@@ -54,7 +52,6 @@ struct OpenBatch {
         if eventBytesLeft < 0 { events = nil } else { events?.append(event) }
     }
 
-    /// Hands over the changes.
     mutating func takeEvents() -> [ChangeEvent]? {
         defer { events = [] }
         return events
@@ -63,7 +60,6 @@ struct OpenBatch {
     /// Operations on keys so far, without the transactions.
     var operationCount: Int { operations.total }
 
-    /// Counts a put of so many bytes.
     mutating func countPut(bytes: Int) {
         operations.puts += 1
         operations.putBytes += bytes
@@ -72,17 +68,15 @@ struct OpenBatch {
     /// Counts deletions: one for a range, however many keys are in it.
     mutating func countDeletions(_ count: Int = 1) { operations.deletes += count }
 
-    /// Counts a list inside a transaction.
     mutating func countRange() { operations.ranges += 1 }
 
     /// Counts a transaction if it had more than one operation.
     ///
-    /// - Parameter before: `operationCount` as it began.
+    /// - Parameter before: `operationCount` when the transaction began.
     mutating func countTxn(since before: Int) {
         if operations.total > before + 1 { operations.txns += 1 }
     }
 
-    /// Hands over what was done to keys.
     mutating func takeOperations() -> KeyOperations {
         defer { operations = KeyOperations() }
         return operations
@@ -90,18 +84,16 @@ struct OpenBatch {
 
     // MARK: leases
 
-    /// Notes a lease that was granted: its time begins once that is committed.
+    /// Records a granted lease, whose TTL starts when the batch commits.
     mutating func granted(_ lease: Int64) { grants.append(lease) }
 
-    /// Notes a lease that was ended, as it was before.
     mutating func ended(_ lease: Lease) { endedLeases.append(lease) }
 
-    /// Notes what was deleted because the time of a lease was over.
     mutating func expired(_ expiry: LeaseExpiry) { expiries.append(expiry) }
 
-    /// Hands over the leases that it has ended, the last one first, for it is void.
+    /// Takes the removed leases, newest first, to restore them after the batch is discarded.
     ///
-    /// What a lease was first counts, should one of the same id have been granted since: so it comes last.
+    /// If an id was granted and removed again within the batch, the original lease comes last and so wins.
     mutating func takeEndedLeases() -> [Lease] {
         defer { endedLeases = [] }
         return endedLeases.reversed()

@@ -1,20 +1,17 @@
-// PageLoadCost.swift: what a page counts for that a batch reads from the database file, judged by the turns before.
+// PageLoadCost.swift: estimates, from earlier turns, the cost of reading a page from the database file.
 // Belongs here: the estimate. Never here: measuring turns (Replica+Wake.swift), batches (BatchWork.swift).
-// Why: the system may have the file in memory, or not. That makes a hundredfold difference, and only time tells.
+// Why: a page is a hundred times cheaper if the operating system has cached it, and only timing reveals that.
 
-/// How much of a batch it takes up to read a page.
 struct PageLoadCost {
-    /// Changes of keys that take as long as reading a page.
+    /// The number of key changes that take as long as reading one page.
     private(set) var changesPerLoad = ReplicaLimits.changesPerPageLoad
-    /// Pages that had been read when the last turn ended.
+    /// The total number of page loads at the end of the last turn.
     private var loadsBefore: Int
 
-    /// - Parameter loads: pages that have been read so far.
+    /// - Parameter loads: the total number of page loads so far.
     init(loads: Int) { loadsBefore = loads }
 
-    /// Notes how long a turn took, in milliseconds.
-    ///
-    /// - Parameter loads: pages that have been read by its end.
+    /// Updates the estimate from a turn's duration and the total number of page loads at its end.
     mutating func turnEnded(after milliseconds: UInt64, loads: Int) {
         let count = loads - loadsBefore
         loadsBefore = loads

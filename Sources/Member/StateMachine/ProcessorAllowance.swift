@@ -2,7 +2,7 @@
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
 // Why: counts do not show the size of rows. Each comparison with a key of 1 MiB, even by a lookup of another key, takes
 // as long as 30,000 steps. Processor time does not grow while the member waits for its disk or is paused.
-// On a busy host it understates how long other clients wait, so half of it suffices once all of it has elapsed.
+// On a busy host processor time understates the wait, so the limit is halved once it has passed in elapsed time.
 
 internal import Etcd
 
@@ -20,9 +20,10 @@ package final class ProcessorAllowance {
     private var start: (processor: UInt64, elapsed: UInt64)?
 
     package static let requestMilliseconds: UInt64 = 1000
-    /// So many changed keys add a millisecond: eight times their usual cost, so an ordinary mass deletion never stops.
+    /// Every 20 changed keys add 1 ms to the limit: eight times their usual cost, so ordinary mass deletions never hit
+    /// it.
     private static let changesPerMillisecond = 20
-    /// Reading the clock is a system call, which the short requests of most clients never make.
+    /// Reading the clock is a system call, so it is done only every few operations, and never for short requests.
     private static let operationsPerReading = 8
 
     package init(

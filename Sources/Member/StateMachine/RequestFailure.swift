@@ -1,18 +1,18 @@
-// RequestFailure.swift: how far a failed request reaches.
-// Belongs here: the two kinds. Never here: texts (ErrorMap.swift).
+// RequestFailure.swift: whether a failure affects one request or its whole batch.
+// Belongs here: the two kinds of failure. Never here: error messages (ErrorMap.swift).
 
 package import Etcd
 package import Storage
 
-/// Why a request was not carried out.
+/// Why a request was not executed.
 package enum RequestFailure: Error, Equatable, Sendable {
     /// The request is refused and nothing was written for it; others in its batch are untouched.
     case refused(EtcdError)
-    /// The store failed: the whole batch is void, and for some errors the process stops.
+    /// The store failed: the whole batch is discarded, and for some errors the process stops.
     case store(StorageError)
 }
 
-/// Runs a piece of Storage under the typed errors of requests.
+/// Runs `body`, and rethrows its `StorageError` as `RequestFailure.store`.
 @inline(__always)
 package func storing<Result>(
     _ body: () throws(StorageError) -> Result
@@ -24,7 +24,7 @@ package func storing<Result>(
     }
 }
 
-/// Runs a check under the typed errors of requests.
+/// Runs `check`, and rethrows its `EtcdError` as `RequestFailure.refused`.
 package func refusing<Result>(
     _ check: () throws(EtcdError) -> Result
 ) throws(RequestFailure) -> Result {

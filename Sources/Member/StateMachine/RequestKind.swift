@@ -1,30 +1,24 @@
-// RequestKind.swift: what each request is, whatever it asks for in particular: the one table of that.
-// Belongs here: one line for each case of `ReplicaRequest.Body`. Never here: what becomes of them (Replica.swift,
-// Executor.swift), what their methods need of a caller (Auth/AccessTable.swift).
+// RequestKind.swift: the single table that classifies requests by type.
+// Belongs here: one line for each case of `ReplicaRequest.Body`. Never here: handling requests (Replica.swift,
+// Executor.swift), access requirements (Auth/AccessTable.swift).
 
 internal import Etcd
 
-/// What a request is; a few bytes, made anew wherever somebody asks.
+/// The traits of a request type; a few bytes, computed on demand.
 package struct RequestKind: Equatable, Sendable {
     fileprivate struct Traits: OptionSet, Sendable {
         let rawValue: UInt8
 
-        /// Goes through the log.
         static let logged = Traits(rawValue: 1)
-        /// The leader answers it from memory.
         static let leases = Traits(rawValue: 2)
-        /// May use the places that are kept for what ends a storm, or keeps others from harm in it.
         static let highPriority = Traits(rawValue: 4)
-        /// Keys are other ones afterwards, or are told.
         static let keys = Traits(rawValue: 8)
-        /// May change who the members are.
         static let members = Traits(rawValue: 16)
     }
 
-    /// The method whose need a request of the log, or about leases, has; nil: members send it on their own, and
-    /// no client can.
+    /// The API method whose access requirement the executor applies; nil if it checks none, as for internal requests.
     let method: Method?
-    /// What it counts as where etcd measures times; nil where it does not.
+    /// The label for etcd's apply duration metric; nil if etcd does not time this request.
     let operation: ApplyOperation?
     private let traits: Traits
 
@@ -34,31 +28,29 @@ package struct RequestKind: Equatable, Sendable {
         self.traits = traits
     }
 
-    /// Whether it goes through the log.
+    /// Whether the request goes through the log.
     package var isLogged: Bool { traits.contains(.logged) }
-    /// Whether the leader answers it from memory, without an entry.
+    /// Whether the leader serves the request from memory, without a log entry.
     var isLeaseQuery: Bool { traits.contains(.leases) }
-    /// Whether it may change who the members are: such a request is a batch by itself.
+    /// Whether the request may change the membership; such a request gets its own batch.
     package var changesMembers: Bool { traits.contains(.members) }
-    /// Whether keys are other ones afterwards, or are told.
+    /// Whether the request changes or reveals keys.
     var concernsKeys: Bool { traits.contains(.keys) }
 
-    /// Whether it may use the places that are kept for what ends a storm, or keeps others from harm in it.
+    /// Whether the request may use the queue capacity that is reserved for surviving or ending an overload.
     ///
-    /// - Vital is what others depend on while the queue is full: leases kept alive and tokens renewed (else every
-    ///   lock and every login is lost, and all clients begin anew at once); leases that end, which free locks; what
-    ///   members do for each other; read indexes, of which each loop has some tens at a time (`ReadBatcher`).
-    /// - Vital is what an operator ends a storm or an alarm with: compaction, alarms, members, leadership, and users
-    ///   and permissions: whoever storms can be shut out.
-    /// - Not vital is what clients storm with. Logins: each costs a hash already, and a client that has to wait for one
-    ///   is not worse off. Deletions: they are ordinary writes; at a used-up quota the queue is as free as ever, for
-    ///   puts are refused when they are carried out, and don't wait for anything. Lists and times of leases: they only
-    ///   read, and keep nothing alive.
+    /// - High priority, because clients depend on them: keepalives and token renewals (otherwise every lock and login
+    ///   is lost, and all clients reconnect at once); lease revocations, which free locks; requests between members;
+    ///   read indexes, of which each loop has only tens at a time (`ReadBatcher`).
+    /// - High priority, because operators end an overload or an alarm with them: compaction, alarms, membership,
+    ///   leadership transfer, and auth changes, which can lock out the offending client.
+    /// - Normal priority: logins, which already cost a password hash and can wait; deletions, which are ordinary writes
+    ///   (an exhausted quota does not fill the queue, because puts are refused rather than held); lease lists and TTL
+    ///   queries, which only read and keep nothing alive.
     package var isHighPriority: Bool { traits.contains(.highPriority) }
 }
 
 extension ReplicaRequest.Body {
-    /// What the request is.
     package var kind: RequestKind {
         switch self {
         case .put: RequestKind(.put, [.logged, .keys], timed: .put)
@@ -91,7 +83,7 @@ extension ReplicaRequest.Body {
         }
     }
 
-    /// Whether it has no effect unless it changes a key.
+    /// Whether the request has no effect unless it changes a key.
     var changesOnlyKeys: Bool {
         switch self {
         case .put, .deleteRange, .txn: true
@@ -99,7 +91,6 @@ extension ReplicaRequest.Body {
         }
     }
 
-    /// Whether it only gives a lease its time again.
     package var isKeepAlive: Bool {
         if case .leaseKeepAlive = self { true } else { false }
     }

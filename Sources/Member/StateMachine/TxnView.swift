@@ -5,25 +5,24 @@
 package import Etcd
 package import Storage
 
-/// Which list of a transaction runs, and of the nested ones in it.
+/// The branch that a transaction takes, and the branches of the transactions nested in it.
 package struct TxnPath: Equatable, Sendable {
     package let succeeded: Bool
-    /// One for each nested transaction in the chosen list, in order.
+    /// One path for each nested transaction in the chosen branch, in order.
     let nested: [TxnPath]
 }
 
-/// A store as a transaction finds it.
+/// A read-only view of the store for one transaction.
 package struct TxnView {
     let reader: KeyReader
     /// The store's main revision.
     package let revision: Int64
     /// The compacted revision; -1 if never compacted (C2).
     let compacted: Int64
-    /// Called again and again as the transaction reads, for a leader of which the others have to hear meanwhile.
+    /// Called repeatedly while the transaction reads, so that a leader keeps sending heartbeats.
     let sendHeartbeats: () -> Void
-    /// The maximum size of the response.
     let responseBytesMax: Int
-    /// Where `reader.work` stands when the transaction has read all that it may.
+    /// The value of `reader.work` at which the transaction's read budget is exhausted.
     private let workMax: Int
     let allowance: ProcessorAllowance
 
@@ -41,21 +40,21 @@ package struct TxnView {
         workMax = reader.work + RangeLimits.txnWorkMax
     }
 
-    /// Refuses a transaction that would read on after it has kept everybody else waiting for too long.
+    /// Refuses further reads once the transaction has blocked other requests for too long.
     package func admitRange() throws(RequestFailure) {
         sendHeartbeats()
         guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
         try allowance.admitOperation()
     }
 
-    /// Whether a pass over keys may go on; where not, `admitRange` refuses the transaction.
+    /// Returns whether a scan may continue; if not, the next `admitRange` refuses the transaction.
     private func mayContinue() -> Bool {
         sendHeartbeats()
         allowance.readClock()
         return reader.work <= workMax && !allowance.isSpent
     }
 
-    /// Evaluates the compares of a transaction and of those nested in the list it takes.
+    /// Evaluates the compares of a transaction, and of the transactions nested in the chosen branch.
     package func path(of txn: TxnRequest) throws(RequestFailure) -> TxnPath {
         var succeeded = true
         for compare in txn.compare where succeeded {
@@ -86,7 +85,7 @@ package struct TxnView {
         }
         try admitRange()
         if result.any { return result.all }
-        // A value that is not there equals nothing, not even the empty one (T8).
+        // A value compare on a missing key always fails, even against the empty value (T8).
         return !wantsValue && compare.passesOnMissingKey
     }
 
@@ -100,8 +99,8 @@ package struct TxnView {
         try checkRanges(txn, path, &lists)
     }
 
-    // From `deletedFrom` on the path deletes all keys before the operation being checked. Validation has refused puts
-    // of keys that it deletes in any other way (T5).
+    // Earlier operations of the path delete all keys from `deletedFrom` upward. Validation has already refused puts of
+    // keys that the path deletes in any other way (T5).
     private func checkPuts(
         _ txn: TxnRequest, _ path: TxnPath, _ deletedFrom: inout Bytes?,
         leaseExists: (Int64) -> Bool
@@ -136,11 +135,11 @@ package struct TxnView {
         }
     }
 
-    /// The length of the lists that are read after the first write: too late to refuse them alone.
+    /// The size of the ranges that follow a write, measured in advance: after a write, refusal would fail the batch.
     private struct ListMeasure {
         var bytes = 0
         var hasPut = false
-        /// What is deleted first is not listed: then there is nothing to measure before.
+        /// Ranges after a deletion are not measured, because the deleted keys will not be in them.
         var hasDeleted = false
     }
 
@@ -161,7 +160,7 @@ package struct TxnView {
                 guard lists.hasPut, !lists.hasDeleted else { break }
                 try admitRange()
                 lists.bytes += try listBytes(request)
-                // It would be read once more.
+                // Check the budget again, because execution will read the range a second time.
                 try admitRange()
                 guard lists.bytes <= responseBytesMax else {
                     throw .refused(.responseTooLarge)
@@ -178,13 +177,14 @@ package struct TxnView {
         }
     }
 
-    /// The length of a list before the transaction, where that is cheap to tell; else 0.
+    /// Returns the size of a range's result before the transaction, or 0 if measuring it is costly or unnecessary.
     private func listBytes(_ request: RangeRequest) throws(RequestFailure) -> Int {
-        // A single key is short, but may have changed often since an old revision.
+        // A single key is measured only at an old revision, which is costly to read if the key has changed often.
         guard !request.rangeEnd.isEmpty || request.revision > 0, request.isPlain, !request.countOnly
         else { return 0 }
         try allowance.admitScan()
-        // Negative is -1, on a store never compacted (C2): the newest state, as outside of transactions.
+        // The only negative revision here is -1, on a store never compacted (C2); as in a plain Range it means the
+        // newest.
         let isNewest = request.revision <= 0 || request.revision == revision
         return try storing { () throws(StorageError) in
             let cursor = try RangeCursor.make(

@@ -1,11 +1,10 @@
 // ApplyOperation.swift: the kinds of operations whose time etcd measures.
-// Belongs here: their names. Never here: which request is which (RequestKind.swift), the histograms (Server/Metrics).
+// Belongs here: their names. Never here: classifying requests (RequestKind.swift), the histograms (Server/Metrics).
 
-/// Label op of etcd_server_apply_duration_seconds.
+/// The values of the label `op` of `etcd_server_apply_duration_seconds`.
 package enum ApplyOperation: Int, CaseIterable, Sendable {
     case put, deleteRange, txn, compaction, leaseGrant, leaseRevoke, alarm
 
-    /// As the metric names it.
     package var label: String {
         switch self {
         case .put: "Put"

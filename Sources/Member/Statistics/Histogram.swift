@@ -1,17 +1,16 @@
-// Histogram.swift: how often a measured value fell into which range. Belongs here: fixed buckets,
-// updated with two relaxed atomic additions. Never here: names and text (MetricRegistry.swift).
+// Histogram.swift: a lock-free histogram for metrics.
+// Belongs here: fixed buckets, updated by two relaxed atomic adds. Never here: names and text (MetricRegistry.swift).
 
 import Synchronization
 
-/// The buckets of a histogram, in the unit that is shown.
+/// The buckets of a histogram, in the exported unit.
 package struct HistogramBuckets: Sendable, Equatable {
-    /// The most buckets a histogram has besides the last, open one.
+    /// The maximum number of buckets, excluding the `+Inf` bucket.
     static let countMax = 24
 
     /// Upper bounds, ascending.
     package let bounds: [Double]
 
-    /// Fixed bounds.
     package init(_ bounds: [Double]) {
         precondition(bounds.count <= Self.countMax, "\(bounds.count) buckets")
         precondition(zip(bounds, bounds.dropFirst()).allSatisfy { $0 < $1 }, "unsorted \(bounds)")
@@ -26,21 +25,21 @@ package struct HistogramBuckets: Sendable, Equatable {
 
 /// A histogram of whole numbers: nanoseconds, or units such as seconds of a lease.
 package final class Histogram: Sendable {
-    /// How many recorded units make one shown unit.
+    /// The number of recorded units per exported unit.
     package enum Unit: Double, Sendable {
-        /// Recorded as they are shown.
+        /// Exported as recorded.
         case plain = 1
-        /// Recorded in nanoseconds, shown in milliseconds.
+        /// Recorded in nanoseconds, exported in milliseconds.
         case milliseconds = 1e6
-        /// Recorded in nanoseconds, shown in seconds.
+        /// Recorded in nanoseconds, exported in seconds.
         case seconds = 1e9
     }
 
-    /// What a scrape shows.
+    /// The values that one scrape exports.
     package struct Snapshot: Equatable {
-        /// For each bound how many values were at most that; the last is the count of all.
+        /// For each bound, the number of values at or below it; the last element is the total count.
         package let cumulative: [UInt64]
-        /// The sum in the shown unit.
+        /// The sum in the exported unit.
         package let sum: Double
     }
 
@@ -57,13 +56,13 @@ package final class Histogram: Sendable {
         limits = buckets.bounds.map { UInt64(($0 * unit.rawValue).rounded()) }
     }
 
-    /// Records a duration; any thread.
+    /// Records a duration; thread-safe.
     package func observe(nanoseconds: UInt64) {
         precondition(unit != .plain, "a duration into a histogram of plain numbers")
         record(nanoseconds)
     }
 
-    /// Records a plain number; any thread.
+    /// Records a plain number; thread-safe.
     package func observe(_ value: UInt64) {
         precondition(unit == .plain, "a plain number into a histogram of durations")
         record(value)
@@ -76,7 +75,7 @@ package final class Histogram: Sendable {
         sum.wrappingAdd(value, ordering: .relaxed)
     }
 
-    /// The present counts; each is read on its own, so the sum may be ahead of or behind them.
+    /// Returns the current counts; they are not read atomically together, so the sum may not match them exactly.
     package func snapshot() -> Snapshot {
         var total: UInt64 = 0
         var cumulative: [UInt64] = []

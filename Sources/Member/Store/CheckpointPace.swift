@@ -1,25 +1,23 @@
 // CheckpointPace.swift: when the next checkpoint is due.
-// Belongs here: what may gather until then. Never here: clocks and threads (Checkpointer.swift), how a checkpoint is
-// written (Storage/Pages).
+// Belongs here: the thresholds. Never here: clocks and threads (Checkpointer.swift), writing pages (Storage/Pages).
 
 internal import Storage
 
-/// The bounds of what gathers between two checkpoints.
+/// Limits on the log and the changed pages that accumulate between two checkpoints.
 package struct CheckpointPace {
-    /// The time between two looks.
     let checkMilliseconds: UInt64
-    /// Page versions in memory; nil for what the budget allows.
+    /// The limit on page versions in memory; nil derives the limit from the memory budget.
     private let overlayBytesMax: Int?
     private let memory: MemoryBudget
-    /// Log that only a checkpoint lets go; entries that change no page take none of the memory above.
+    /// The limit on log since the last checkpoint; needed because entries that change no page use no page memory.
     let logBytesMax: Int
-    /// The same where there is little space left.
+    /// The log limit while disk space is low.
     private static let lowSpaceLogBytesMax = 16 << 20
     /// Changed pages that may stay in memory after a burst of writes has ended.
     private static let idleBytesMax = 16 << 20
-    /// Looks after which one is written if there is anything to write at all.
+    /// The number of checks after which any pending change is checkpointed.
     let checksMax: Int
-    /// Log for which checkpoints that are held for a snapshot go on.
+    /// The log size at which checkpoints resume after being suspended for a snapshot.
     let heldLogBytesMax: Int
 
     package init(
@@ -34,17 +32,17 @@ package struct CheckpointPace {
         self.heldLogBytesMax = heldLogBytesMax
     }
 
-    /// The page versions at which a checkpoint is due.
+    /// Returns the size of the in-memory page versions at which a checkpoint is due.
     func overlayBytesMax(of pages: PageStore) -> Int {
         overlayBytesMax ?? memory.checkpointBytes(databaseBytes: pages.checkpointState.byteCount)
     }
 
-    /// Whether a checkpoint cannot wait for the next look.
+    /// Whether a checkpoint is needed before the next periodic check.
     ///
-    /// While a reader pins an old state, every version of a page stays in memory until a checkpoint removes those
-    /// that nobody reads. Few changed pages can then take much memory.
+    /// While a reader pins an old state, every version of a page stays in memory until a checkpoint removes the unused
+    /// versions, so a few changed pages can take much memory.
     ///
-    /// - Parameter pinnedBytes: the page versions that the last checkpoint left.
+    /// - Parameter pinnedBytes: the size of the page versions that the last checkpoint could not free.
     func isDue(for pages: PageStore, pinnedBytes: Int) -> Bool {
         let (dirtyBytes, bytesMax) = (pages.dirtyBytes, overlayBytesMax(of: pages))
         return dirtyBytes > bytesMax
@@ -52,13 +50,14 @@ package struct CheckpointPace {
                 && pages.overlayBytes > max(pinnedBytes + bytesMax, pages.pinnedBytesMax / 2)
     }
 
-    /// Looks at what has gathered: whether to write a checkpoint now.
+    /// Runs the periodic check; returns true if a checkpoint is due.
     ///
-    /// Also ends a hold (`PageStore.holdCheckpoints`) before the log fills the disk: the snapshot may take long, or lie
-    /// ready while the certificate that a start needs can't be read. The start drops one that the database has passed.
+    /// Also resumes checkpoints suspended by `PageStore.holdCheckpoints` before the log fills the disk: the snapshot
+    /// may be slow, or its installation may be blocked because the restart cannot read its certificate. Startup
+    /// discards a snapshot that is older than the database.
     /// - Parameters:
-    ///   - trend: the looks since the last checkpoint, to which this one is added.
-    ///   - space: what is known of the disk.
+    ///   - trend: the write load since the last checkpoint; this check adds a sample.
+    ///   - space: the last known state of free disk space.
     func check(
         at pages: PageStore, _ log: LogStore, trend: inout LoadTrend, space: CheckpointSpace
     ) -> Bool {

@@ -1,47 +1,46 @@
-// CheckpointSpace.swift: what checkpoints do about a disk that is full; the simulator asks the same.
-// Belongs here: how much log is kept, when to try again. Never here: threads (Checkpointer.swift), refusing writes
+// CheckpointSpace.swift: the checkpoint policy for a full disk, shared by the server and the simulator.
+// Belongs here: log retention, retry backoff. Never here: threads (Checkpointer.swift), rejecting writes
 // (Replica/DiskSpaceMonitor.swift).
 
 internal import Storage
 
-/// What is known of the space for checkpoints; its owner guards it.
+/// The disk space state that checkpoints depend on; not thread-safe.
 struct CheckpointSpace {
-    /// The disk is full, or about to be: checkpoints are written at every look, for they free the log's.
+    /// The disk is full or nearly full, so every check writes a checkpoint to free log space.
     private(set) var isFull = false
-    /// There is little space left: log for members that lag goes before any write is refused.
+    /// Space is low, so log retained for lagging members is released before any write is rejected.
     private(set) var isLow = false
-    /// Whether the last checkpoint found no space: `mayTry` has to be asked before the next.
+    /// Whether the last checkpoint ran out of space; if so, call `mayTry` before the next attempt.
     private(set) var lastAttemptLackedSpace = false
-    /// There is no other member, learners included.
+    /// The cluster has no other member, not even a learner.
     var isSingleNode = false
-    /// The log that the archive still needs; nil while this member does not write it.
+    /// The log that the archive still needs; nil unless this member writes the archive.
     var hold: LogHold?
-    /// How many looks are let pass after an intent that was written in vain.
+    /// The current backoff, in checks, after a checkpoint that logged its intent and then ran out of space.
     private var pauseChecks = 0
-    /// How many of them are left.
+    /// The checks remaining until the next attempt.
     private var checksLeft = 0
-    /// About as much of the log stays behind the checkpoint, for members that lag.
+    /// The approximate amount of log kept before the checkpoint for lagging members.
     private let retainedBytes: Int
 
-    /// The longest pause between attempts that find no space: about four minutes.
+    /// The maximum backoff: about four minutes.
     private static let pauseChecksMax = 256
-    /// Segments of the log that there must be room for, beside what the database needs, for any to be kept.
+    /// Log is retained only while this many more segments fit on the disk, in addition to the database's needs.
     ///
-    /// Usually 128 MiB: so much may be written until log that was given up is gone.
+    /// Usually 128 MiB, the amount that may be written before released log is deleted.
     private static let segmentsLeftMin = 2
 
     init(retainedBytes: Int) {
         self.retainedBytes = retainedBytes
     }
 
-    /// Looks whether there is little space left; true if log that was kept until now has to go at once.
+    /// Updates `isLow`; returns true if space has just become low and retained log must be released.
     ///
-    /// - Parameter access: hands over what is known, to be changed. Its owner may lock for that: so the disk, which may
-    ///   take long, is asked before.
+    /// - Parameter access: gives mutable access to the state. It may take a lock, so the slow disk query runs first.
     static func check(
         at pages: PageStore, _ log: LogStore, access: ((inout CheckpointSpace) -> Bool) -> Bool
     ) throws(StorageError) -> Bool {
-        // All of these pages may be new to the file.
+        // Assume that every dirty page extends the file.
         let needed = UInt64(pages.dirtyBytes) + DiskSpaceMonitor.reserveBytes
         let isLow = try !log.hasSpace(forSegments: segmentsLeftMin, reserving: needed)
         return access { space in
@@ -50,24 +49,21 @@ struct CheckpointSpace {
         }
     }
 
-    /// Notes whether space is short.
     mutating func setFull(_ isFull: Bool) {
         self.isFull = isFull
-        // Disk and log have found space.
         if !isFull { endPause() }
     }
 
-    /// Has the next checkpoint be tried in any case, if the disk says that there is room.
+    /// Cancels the backoff, so that the next checkpoint is attempted if the disk reports free space.
     mutating func endPause() { checksLeft = 0 }
 
-    /// Whether to try again after a checkpoint that found no space: each attempt takes some of the log's last for
-    /// its intent.
+    /// Whether to retry a checkpoint that ran out of space; each attempt's intent record uses scarce log space.
     ///
-    /// What the disk says is free may be more than this user is allowed: only trying tells, more and more seldom.
-    /// - Parameter hasRoom: what the disk says, see `Checkpoint.hasRoom`.
+    /// A quota may be lower than the reported free space. Only an attempt reveals that, so retries back off.
+    /// - Parameter hasFreeSpace: the result of `Checkpoint.hasSpace`.
     mutating func mayTry(hasFreeSpace: Bool) -> Bool {
         guard hasFreeSpace else {
-            // The disk tells: once it has room there is nothing to wait for.
+            // The disk reports the shortage itself, so retry without backoff as soon as it reports free space.
             endPause()
             return false
         }
@@ -76,9 +72,9 @@ struct CheckpointSpace {
         return false
     }
 
-    /// Notes a checkpoint, or a page that was to be mended, that could not be written.
+    /// Records a failure to write a checkpoint or a repaired page.
     ///
-    /// - Parameter hasIntent: whether its intent was: then looks are let pass, twice as many as the last time.
+    /// - Parameter hasIntent: whether the checkpoint's intent was already logged; if so, the backoff doubles.
     mutating func failed(_ error: StorageError, hasIntent: Bool) {
         guard case .disk(.full) = error else { return }
         lastAttemptLackedSpace = true
@@ -87,15 +83,14 @@ struct CheckpointSpace {
         checksLeft = pauseChecks
     }
 
-    /// Notes a checkpoint that was written.
     mutating func succeeded() {
         lastAttemptLackedSpace = false
         pauseChecks = 0
     }
 
-    /// Gives log back that the database has, but for what is kept for members that lag.
+    /// Releases checkpointed log, except for the part retained for lagging members and the archive.
     ///
-    /// A disk that is nearly full needs the space more than they do, and there may be none.
+    /// Nothing is retained on a nearly full disk. A single-node cluster retains log only for the archive.
     func release(_ log: LogStore, through index: UInt64) {
         let kept = isLow || isFull || isSingleNode ? 0 : retainedBytes
         var last = log.releasableIndex(upTo: index, keepingBytes: kept)
@@ -111,7 +106,7 @@ struct CheckpointSpace {
 package struct LogHold: Equatable, Sendable {
     /// The oldest entry to keep.
     let first: UInt64
-    /// Beyond this much log the archive gets a gap, so that a dead bucket cannot fill the disk.
+    /// The maximum log kept; beyond it the archive gets a gap, so that an unreachable bucket cannot fill the disk.
     let bytesMax: Int
 
     package init(first: UInt64, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }

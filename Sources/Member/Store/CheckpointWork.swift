@@ -1,51 +1,49 @@
-// CheckpointWork.swift: checkpoints, from the look that finds one due to the log that is given back.
-// Belongs here: what comes after what, and what a failure means. Never here: clocks and threads, which the host has
-// (Checkpointer.swift, the simulator), how pages are written (Storage/Pages).
+// CheckpointWork.swift: the checkpoint state machine, from deciding that one is due to releasing the log.
+// Belongs here: the order of steps, error handling. Never here: clocks and threads (Checkpointer.swift, the simulator),
+// how pages are written (Storage/Pages).
 // Source: Docs.docc/Pages.md, "Checkpoint"; the interval bounds memory, log length and time to recover.
 
 internal import Etcd
 package import Storage
 
-/// What the work of checkpoints has to say beside what the replica is told.
+/// Checkpoint events for the host, in addition to the notifications that go to the replica.
 package enum CheckpointReport {
-    /// It looks at file, disk and memory, as it does each second.
+    /// The periodic check of the file, disk space and memory has started (once per second).
     case checking
     case written(index: UInt64, pageCount: Int)
     case failed(StorageError)
-    /// A page of the file had changed; memory had it, and it was written anew.
+    /// A corrupt page in the file was rewritten from an intact copy in memory.
     case repaired(page: UInt32)
-    /// The same, but somebody else has to help.
+    /// A corrupt page has no intact copy in memory and must be fetched from another member.
     case corrupt(page: UInt32)
-    /// The file could not be looked at.
+    /// The scrubber could not read the file.
     case unreadable(StorageError)
 }
 
-/// Folds committed pages into the database file, and cuts the log.
+/// Writes committed pages to the database file and truncates the log.
 ///
-/// One thread works, by calling `proceed`: it looks each second, begins what is due, waits until the log has saved the
-/// intent, and writes. Before it ends it writes a last checkpoint.
+/// One worker thread calls `proceed`, which checks the limits every second, starts a checkpoint when due, waits until
+/// its intent is durable in the log, and writes the pages. A final checkpoint is written on shutdown.
 package final class CheckpointWork: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `shared`; all else belongs to the thread that works.
-    /// What has the work go on before its time.
+    // @unchecked Sendable: `monitor` guards `shared`; all other state is confined to the worker thread.
+    /// The event that wakes the worker before the next periodic check.
     private enum Awaited {
-        /// Nothing: the last attempt came to nothing, and the next one is made at a look.
+        /// No event: the last attempt wrote nothing, and the retry waits for a periodic check.
         case nothing
-        /// So many changed pages that a checkpoint is due before the next look.
+        /// Enough pages have changed to make a checkpoint due.
         case pages
-        /// The log has saved the intent.
         case intent
     }
 
-    /// What other threads say, and see.
+    /// State shared with other threads.
     private struct Shared {
         var space: CheckpointSpace
         var awaited = Awaited.pages
         var hasLogFailed = false
         /// The page versions that the last checkpoint could not free, because readers need them.
         var pinnedBytes = 0
-        /// The work is about to end.
         var isEnding = false
-        /// A new node begins in this process once it has.
+        /// A new node starts in this process after the shutdown.
         var restarts = false
     }
 
@@ -57,33 +55,32 @@ package final class CheckpointWork: @unchecked Sendable {
     private var shared: Shared
     private var running: Checkpoint?
     private var intent = LogTicket(0)
-    /// Whether the intent of `running` is saved.
     private var isIntentDurable = false
-    /// When a log without space is no longer waited for; nil until somebody looks at the clock for that.
+    /// When shutdown stops waiting for a full log to save the intent; set on the first wait.
     private var intentDeadline: Tick?
-    /// When the next look is due; nil until the work of the one before is done.
+    /// When the next periodic check is due; nil until the work started by the previous check is done.
     private var nextCheck: Tick?
     /// The writes since the last checkpoint.
     private var trend = LoadTrend()
     /// The page that the next scrub begins with.
     private var scrubPage: UInt32 = 1
-    /// The last checkpoint of all was tried.
+    /// Whether the final checkpoint of the shutdown was attempted.
     private var hasTriedLast = false
-    /// The file has some pages of a checkpoint and lacks others.
+    /// The file contains a partially written checkpoint.
     package private(set) var isWritingFile = false
-    /// A checkpoint was given up, after which the store takes none.
+    /// A checkpoint was abandoned partway; the store accepts no further checkpoints.
     private var isAbandoned = false
     private let notify: (ReplicaNotification) -> Void
     private let report: (CheckpointReport) -> Void
 
-    /// Looks in which all pages are scrubbed once: six hours.
+    /// The number of checks in one full scrub of the file: six hours.
     private static let checksPerScrub = 6 * 3600
     private static let pagesPerStep = 256
 
     /// - Parameters:
-    ///   - retainedBytes: about as much of the log stays behind the checkpoint, for members that lag.
-    ///   - scrubbedPagesMin: how many pages of the file each look reads at least.
-    ///   - notify: told where the log begins, and of an error after which the store can't go on.
+    ///   - retainedBytes: the approximate amount of log kept before the checkpoint for lagging members.
+    ///   - scrubbedPagesMin: the minimum number of pages scrubbed per check.
+    ///   - notify: receives the log's new first index, corruption and fatal storage errors.
     package init(
         pages: PageStore, log: LogStore, pace: CheckpointPace = CheckpointPace(),
         retainedBytes: Int, scrubbedPagesMin: Int = 4,
@@ -96,42 +93,41 @@ package final class CheckpointWork: @unchecked Sendable {
         (self.notify, self.report) = (notify, report)
     }
 
-    // MARK: what other threads say
+    // MARK: calls from other threads
 
-    /// Heeds what the replica reports.
     package func handle(_ event: ReplicaEvent) {
         switch event {
-        // They free the log's space: one is written at every look while it is short.
+        // Checkpoints free log space, so every check writes one while the disk is full.
         case .diskFull(let isFull): setDiskFull(isFull)
-        // An only member needs no log behind checkpoints.
+        // A single-node cluster has no lagging members to retain log for.
         case .membersChanged(let rows, _): withSpace { $0.isSingleNode = rows.count == 1 }
         default: break
         }
     }
 
-    /// Keeps log for the archive; nil ends that.
+    /// Retains log for the archive; nil removes the hold.
     package func hold(_ hold: LogHold?) { withSpace { $0.hold = hold } }
 
     func setDiskFull(_ isFull: Bool) { withSpace { $0.setFull(isFull) } }
 
-    /// The log will save no more.
+    /// Records that the log has failed permanently, so a pending intent will never be saved.
     func logFailed() { withShared { $0.hasLogFailed = true } }
 
-    /// Whether the log has just saved what the work waits for.
+    /// Whether the worker should be woken after a log write.
     var isAwaited: Bool {
         let (awaited, pinnedBytes) = withShared { ($0.awaited, $0.pinnedBytes) }
         return switch awaited {
         case .nothing: false
-        // Pages change with entries: this is soon enough to look, and costs nothing while there are none.
+        // Pages change only with log entries, so checking here is timely and costs nothing when idle.
         case .pages: pace.isDue(for: pages, pinnedBytes: pinnedBytes)
         case .intent: true
         }
     }
 
-    /// The work has to end; its last checkpoint is tried in any case.
+    /// Requests shutdown; the final checkpoint is attempted regardless of backoff.
     ///
-    /// - Parameter restarts: whether a new node follows, for which clients wait: what a snapshot is about to replace
-    ///   is not written before.
+    /// - Parameter restarts: whether a new node follows. Clients are waiting then, so pages that a fetched snapshot is
+    ///   about to replace are not written.
     package func end(restarts: Bool) {
         withShared { shared in
             (shared.isEnding, shared.restarts) = (true, restarts)
@@ -149,25 +145,23 @@ package final class CheckpointWork: @unchecked Sendable {
         withShared { body(&$0.space) }
     }
 
-    // MARK: what comes after what
+    // MARK: the worker loop
 
-    /// What whoever works does next.
+    /// The worker's next action.
     package enum Next: Equatable {
-        /// There is more to do at once.
+        /// Call `proceed` again immediately.
         case proceed
-        /// Nothing before this moment, unless the host is told to resume.
+        /// Sleep until the given time, or until woken.
         case wait(until: Tick)
-        /// The last checkpoint is over.
+        /// The final checkpoint is done.
         case ended
     }
 
-    /// Does the next piece of the work.
-    ///
-    /// - Parameter count: how many pages it writes at most.
+    /// Runs one step, which writes at most `count` pages.
     package func proceed(now: Tick, pages count: Int = CheckpointWork.pagesPerStep) -> Next {
         guard running == nil else { return proceedWithCheckpoint(now: now, pages: count) }
         if withShared({ $0.isEnding }) {
-            // The file can then be opened by itself.
+            // After a final checkpoint the database file can be opened without the log.
             guard !hasTriedLast, !isAbandoned else { return .ended }
             hasTriedLast = true
             begin()
@@ -192,26 +186,26 @@ package final class CheckpointWork: @unchecked Sendable {
         } else if mayIntentBeSaved(now: now) {
             return .wait(until: now.advanced(milliseconds: pace.checkMilliseconds))
         } else {
-            // Nothing of it was written.
+            // The intent will never be saved; no page was written.
             finish(.nothing)
         }
         return .proceed
     }
 
-    /// Whether the log may save the intent yet.
+    /// Whether the log can still be expected to save the intent.
     private func mayIntentBeSaved(now: Tick) -> Bool {
         let (hasLogFailed, isEnding) = withShared { ($0.hasLogFailed, $0.isEnding) }
         guard !hasLogFailed else { return false }
         let end = intentDeadline ?? now.advanced(milliseconds: pace.checkMilliseconds)
         intentDeadline = end
-        // Nobody has a full log try again once the replica has stopped.
+        // Once the replica has stopped, nothing retries writes to a full log, so the wait needs a deadline.
         guard isEnding, log.space.isFull else { return true }
         return now < end
     }
 
-    // MARK: each second
+    // MARK: the periodic check
 
-    /// Looks at the file, the disk and what has gathered; true if a checkpoint is due.
+    /// Scrubs some pages and checks disk space; returns true if a checkpoint is due.
     private func check() -> Bool {
         report(.checking)
         scrub()
@@ -219,7 +213,7 @@ package final class CheckpointWork: @unchecked Sendable {
         return pace.check(at: pages, log, trend: &trend, space: withSpace { $0 })
     }
 
-    /// Looks at some pages of the file each time, all of them within some hours.
+    /// Verifies the next few pages of the file, covering the whole file in about six hours.
     func scrub() {
         let count = max(
             scrubbedPagesMin, Int(pages.checkpointState.pageCount) / Self.checksPerScrub)
@@ -233,7 +227,7 @@ package final class CheckpointWork: @unchecked Sendable {
         }
     }
 
-    /// Rewrites those bad pages of the file that memory still has as they were; the replica is told of the others.
+    /// Rewrites corrupt pages that have an intact copy in memory, and reports the rest to the replica.
     func repair(_ badPages: [UInt32]) {
         for page in badPages { repair(page) }
     }
@@ -248,7 +242,7 @@ package final class CheckpointWork: @unchecked Sendable {
         notify(.corrupt(.corruptPage(page: page, reason: "its bytes in the file have changed")))
     }
 
-    /// Gives up log that is kept for members that lag before the disk is full.
+    /// Releases the log retained for lagging members when disk space becomes low.
     func checkSpace() {
         do throws(StorageError) {
             guard try CheckpointSpace.check(at: pages, log, access: withSpace) else { return }
@@ -258,23 +252,23 @@ package final class CheckpointWork: @unchecked Sendable {
         }
     }
 
-    // MARK: a checkpoint
+    // MARK: writing a checkpoint
 
-    /// Begins a checkpoint of all that is committed; the log has to save its intent next.
+    /// Starts a checkpoint of all committed changes by appending its intent to the log.
     func begin() {
         precondition(running == nil, "a checkpoint runs already")
-        // This one may find no space: what the last one has made superfluous goes before.
+        // This checkpoint may run out of space, so first release the log that the previous checkpoint covers.
         if withSpace({ $0.isFull }) { releaseLog(through: pages.checkpointState.index) }
         do throws(StorageError) {
             running = try beginWithIntent()
         } catch {
             note(error)
         }
-        // The log may have saved the intent by now: whoever works looks at that before he waits.
+        // No wakeup is lost if the intent is already saved: the worker checks for that before it waits.
         withShared { $0.awaited = running == nil ? .nothing : .intent }
     }
 
-    /// A checkpoint whose intent is on its way; nil if there is nothing to write, or no space for it.
+    /// Starts a checkpoint and queues its intent; returns nil if there is nothing to write or no space.
     private func beginWithIntent() throws(StorageError) -> Checkpoint? {
         guard let begun = try pages.beginCheckpoint() else {
             trend = LoadTrend()
@@ -286,9 +280,9 @@ package final class CheckpointWork: @unchecked Sendable {
         return begun
     }
 
-    /// Whether the log has saved the intent of the checkpoint that was begun: then it may be written.
+    /// Whether the running checkpoint's intent is durable, which must hold before any page is written.
     ///
-    /// Without it nobody could tell after a crash which pages of the file to make anew.
+    /// Crash recovery needs the intent to know which pages of the file to rebuild.
     var isIntentSaved: Bool {
         #if SIMULATION
             if ServerBug.pagesBeforeIntent.isPlanted { return true }
@@ -296,13 +290,12 @@ package final class CheckpointWork: @unchecked Sendable {
         return log.savedThrough >= intent
     }
 
-    /// No checkpoint runs any more.
     private func finish(_ awaited: Awaited) {
         running = nil
         withShared { $0.awaited = awaited }
     }
 
-    /// Writes so many pages of the checkpoint whose intent is saved.
+    /// Writes up to `count` pages of the running checkpoint, whose intent must be saved.
     func write(pages count: Int) {
         guard let running else { preconditionFailure("no checkpoint runs") }
         if !isIntentDurable {
@@ -315,7 +308,7 @@ package final class CheckpointWork: @unchecked Sendable {
             #endif
         }
         guard !isSuperseded(running) else {
-            // It is as a crash to the next start.
+            // The next start recovers as it would after a crash.
             isAbandoned = true
             return finish(.nothing)
         }
@@ -335,32 +328,29 @@ package final class CheckpointWork: @unchecked Sendable {
         finish(.pages)
     }
 
-    /// Whether a checkpoint was begun and has not ended.
     var isRunning: Bool { running != nil }
 
-    /// Whether a new node is about to install a snapshot over all that a checkpoint writes.
+    /// Whether a new node is about to install a snapshot that replaces everything the checkpoint writes.
     ///
-    /// Without one it is written: a page that has gone bad in the file may be whole in memory alone.
+    /// Without a snapshot the checkpoint must be written: memory may hold the only intact copy of a corrupt page.
     private func isSuperseded(_ checkpoint: Checkpoint) -> Bool {
         withShared { $0.restarts } && pages.hasSnapshotReady(through: checkpoint.target.index)
     }
 
-    /// Whether to try, after a checkpoint that found no space; the disk is asked without the monitor.
+    /// Whether to proceed, given that the last checkpoint may have lacked space; queries the disk outside the lock.
     private func mayFindSpace(_ checkpoint: Checkpoint) throws(StorageError) -> Bool {
         guard withSpace({ $0.lastAttemptLackedSpace }) else { return true }
         let hasFreeSpace = try checkpoint.hasSpace()
         return withSpace { $0.mayTry(hasFreeSpace: hasFreeSpace) }
     }
 
-    /// Gives log back that the database file has, but for what is kept for members that lag.
     private func releaseLog(through index: UInt64) {
         let space = withSpace { $0 }
         space.release(log, through: index)
         notify(.logReleased(before: log.firstIndex))
     }
 
-    // What there was no room for is tried again, and so is what a damaged page was in the way of; any other failure
-    // of the database file is final.
+    // Checkpoints that hit a full disk or a corrupt page are retried; other database file errors are fatal.
     private func note(_ error: StorageError, hasIntent: Bool = false) {
         report(.failed(error))
         withSpace { $0.failed(error, hasIntent: hasIntent) }

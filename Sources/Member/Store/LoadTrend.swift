@@ -1,19 +1,18 @@
 // LoadTrend.swift: notices that a burst of writes has ended.
-// Belongs here: comparing the latest writes with those since the last checkpoint. Never here: what else makes a
-// checkpoint due (CheckpointPace.swift).
+// Belongs here: comparing recent and mean write rates. Never here: other checkpoint triggers (CheckpointPace.swift).
 
-/// Follows the bytes that accumulate between two checkpoints.
+/// Tracks the bytes that accumulate between two checkpoints.
 struct LoadTrend {
-    /// Looks since the last checkpoint.
+    /// The number of samples since the last checkpoint.
     private(set) var sampleCount = 0
     private var bytes = 0
     private var quietSamples = 0
 
-    /// A look is quiet if it finds less than this fraction of the mean growth, so a steady load never is.
+    /// A sample is quiet if its growth is below the mean growth divided by this, so a steady load is never quiet.
     private static let quietDivisor = 8
     private static let quietSamplesMin = 3
 
-    /// Whether the last looks found far fewer writes than those before them.
+    /// Whether the latest samples show far fewer writes than the mean.
     var hasBurstEnded: Bool { quietSamples >= Self.quietSamplesMin }
 
     /// - Parameter total: the bytes of log and of changed pages since the last checkpoint.

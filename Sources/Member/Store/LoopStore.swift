@@ -1,5 +1,5 @@
 // LoopStore.swift: the readers of one event loop.
-// Belongs here: read transactions, the pool. Never here: what is read.
+// Belongs here: read transactions, the reader pool. Never here: queries.
 // Source: Architecture.md, "The read path": a reader sees the state that was committed when its transaction began.
 
 package import Storage
@@ -11,7 +11,7 @@ package final class LoopReader {
     private let begin: Statement
     private let touch: Statement
     private let end: Statement
-    /// What the open transaction sees.
+    /// The state that the open transaction sees.
     package private(set) var view = StoreView(revision: 1, compacted: -1)
 
     package init(_ pages: StoreReader) throws(StorageError) {
@@ -25,7 +25,7 @@ package final class LoopReader {
     /// Begins a transaction on the newest published state.
     package func open() throws(StorageError) {
         try begin.run()
-        // SQLite begins with the first row that is read; only then is a state pinned.
+        // BEGIN is deferred: SQLite pins a state only on the first read.
         _ = try touch.step()
         touch.reset()
         view = pinnedView
@@ -40,9 +40,9 @@ package final class LoopReader {
             authMark: AuthMark(header: header))
     }
 
-    /// Reads one key that exists now, in a transaction of its own; nil if it does not.
+    /// Reads the current version of a key; returns nil if the key does not exist.
     ///
-    /// One statement is a transaction by itself: this is what the commonest request costs.
+    /// This is the most common request, so it runs as one statement in an implicit transaction.
     func readLiveKey<Result>(
         _ key: UnsafeRawBufferPointer,
         _ body: (StoreView, KeyRecord, UnsafeRawBufferPointer) -> Result
@@ -50,25 +50,25 @@ package final class LoopReader {
         try keys.withLiveKey(key) { record, value in body(pinnedView, record, value) }
     }
 
-    /// Reads by one statement, which is a transaction by itself.
+    /// Runs a single statement in an implicit transaction.
     ///
-    /// - Parameter body: may ask what it sees while the statement is at a row.
+    /// - Parameter body: may call `view` only while the statement is positioned on a row.
     func readSingleStatement<Result>(
         _ body: (KeyReader, _ view: () -> StoreView) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         try body(keys) { pinnedView }
     }
 
-    /// What the page store says of an error that SQLite reported.
+    /// Returns the page store failure behind an SQLite error, or the error itself if there is none.
     package func explain(_ error: StorageError) -> StorageError {
         pages.takeFailure() ?? error
     }
 
-    /// Reads in an open transaction that rests afterwards, and may have rested before.
+    /// Resumes the open transaction, runs `body`, and suspends the transaction again.
     ///
-    /// At rest it costs no memory but that of pages that change.
+    /// A suspended transaction holds no memory except old versions of pages that change.
     ///
-    /// - Parameter suspend: ends the statements that `body` leaves under way; before it there may be none.
+    /// - Parameter suspend: resets the statements that `body` leaves active; none may be active on entry.
     package func readResumable<Result>(
         _ body: (KeyReader) throws(StorageError) -> Result, suspend: () -> Void = {}
     ) throws(StorageError) -> Result {
@@ -80,12 +80,11 @@ package final class LoopReader {
         return try body(keys)
     }
 
-    /// Whether the open transaction keeps more page versions in memory than it may.
+    /// Whether the open transaction pins more page versions in memory than allowed.
     package func isTooOld(overlayBytesMax: Int) -> Bool {
         pages.isTooOld(overlayBytesMax: overlayBytesMax)
     }
 
-    /// Ends the transaction.
     func close() throws(StorageError) {
         try end.run()
     }
@@ -93,17 +92,16 @@ package final class LoopReader {
 
 /// Read access to the store from one event loop.
 package final class LoopStore {
-    /// Long reads of one loop at once; more wait.
+    /// The maximum number of concurrent long reads per loop; further reads wait.
     package static let longReadsMax = 8
-    /// The same under this member's memory limit.
+    /// The limit on concurrent long reads, adjusted for this member's memory limit.
     package var longReadsMax = LoopStore.longReadsMax
-    /// Readers kept for the next read: each has a connection, and a place of which the page store has only so many.
+    /// The maximum number of pooled readers; each holds a connection and one of the page store's limited reader slots.
     private static let idleMax = 2
 
     private let pages: PageStore
     private let reportError: (StorageError) -> Void
     private(set) var idle: [LoopReader] = []
-    /// Readers that long reads have now.
     private var checkedOutCount = 0
 
     package init(pages: PageStore, report: @escaping (StorageError) -> Void) {
@@ -125,7 +123,7 @@ package final class LoopStore {
         }
     }
 
-    /// Reads one key that exists now; nil if it does not.
+    /// Reads the current version of a key; returns nil if the key does not exist.
     package func readLiveKey<Result>(
         _ key: UnsafeRawBufferPointer,
         _ body: (StoreView, KeyRecord, UnsafeRawBufferPointer) -> Result
@@ -133,7 +131,7 @@ package final class LoopStore {
         try withReader { (reader) throws(StorageError) in try reader.readLiveKey(key, body) }
     }
 
-    /// Reads by one statement, without the cost of a transaction around it.
+    /// Runs a single statement without the cost of an explicit transaction.
     package func readSingleStatement<Result>(
         _ body: (KeyReader, _ view: () -> StoreView) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
@@ -150,17 +148,17 @@ package final class LoopStore {
             keep(reader)
             return result
         } catch {
-            // Whatever state the connection is in, it goes; `takeReader` begins anew.
+            // The connection's state is unknown, so the reader is dropped instead of pooled.
             throw reader.explain(error)
         }
     }
 
-    /// What a read that began now would see.
+    /// Returns the latest published state.
     package func state() throws(StorageError) -> StoreView {
         try read { _, view in view }
     }
 
-    /// What tells the cluster from another that the same flags began; 0 if nobody drew it yet, or it can't be read.
+    /// Returns the cluster's incarnation; 0 if none is assigned yet or the table is corrupt.
     package func incarnation() throws(StorageError) -> UInt64 {
         guard pages.committedState.pageCount > 0 else { return 0 }
         do throws(StorageError) {
@@ -174,9 +172,9 @@ package final class LoopStore {
         }
     }
 
-    /// Takes a reader with an open transaction for a long read; nil if too many are out.
+    /// Returns a reader with an open transaction for a long read; nil if `longReadsMax` readers are in use.
     package func checkOut() throws(StorageError) -> LoopReader? {
-        // Idle readers do not count: short reads between two steps of long ones make more of them.
+        // Idle readers do not count toward the limit: short reads between the steps of long reads create more.
         guard checkedOutCount < longReadsMax else { return nil }
         let reader = try takeReader()
         do throws(StorageError) {
@@ -188,7 +186,7 @@ package final class LoopStore {
         return reader
     }
 
-    /// Ends a long read's transaction and takes the reader back.
+    /// Ends a long read's transaction and returns the reader to the pool.
     package func checkIn(_ reader: LoopReader) {
         checkedOutCount -= 1
         do throws(StorageError) {
@@ -203,7 +201,7 @@ package final class LoopStore {
         if idle.count < Self.idleMax { idle.append(reader) }
     }
 
-    /// Tells operators of an error that a read met.
+    /// Reports a read error to operators.
     package func report(_ error: StorageError) {
         reportError(error)
     }
@@ -220,6 +218,6 @@ package struct StoreView: Equatable, Sendable {
     package var revision: Int64
     /// The compacted revision; -1 if never compacted (C2).
     package var compacted: Int64
-    /// Which auth tables it has.
+    /// Identifies the version of the auth tables in this state.
     package var authMark = AuthMark(rawValue: 0)
 }

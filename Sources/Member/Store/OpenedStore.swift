@@ -1,37 +1,36 @@
-// OpenedStore.swift: the store of a data directory, opened and brought to what is known to be committed.
-// Belongs here: the order of recovery. Never here: formats (Storage), what is committed beyond that (Raft).
+// OpenedStore.swift: opens a data directory's store and recovers it to the last entry known to be committed.
+// Belongs here: the order of recovery. Never here: formats (Storage), committing later entries (Raft).
 // Source: Replication.md, "Crash recovery": nothing is served before redo has repaired a torn checkpoint.
 
 internal import Etcd
 internal import Raft
 package import Storage
 
-/// Log and pages after recovery.
+/// The log and the page store after crash recovery.
 package struct OpenedStore {
     package let log: LogStore
     package let pages: PageStore
-    /// What the log was opened with, or begins with since a snapshot was installed.
+    /// The log's contents after opening it and installing any pending snapshot.
     package let recovered: RecoveredLog
-    /// A write that a crash interrupted, and that was cut off the log.
+    /// An incomplete write left by a crash, which was truncated from the log.
     package let tornTail: TornTail?
-    /// Why old log entries that the database has were given up.
+    /// The corruption that caused already checkpointed log entries to be discarded, if any.
     package let logCorruption: StorageError?
-    /// What became of a snapshot that an earlier process had fetched.
+    /// The outcome of installing a snapshot that was fetched before this start.
     package let installed: SnapshotInstallation
-    /// What tells this cluster from another that the same flags began; 0 if there is nothing yet, or it can't be read.
+    /// The cluster's incarnation; 0 if none is assigned yet or the table is corrupt.
     package let incarnation: UInt64
     private let directoryPath: String
     private let entries: [Entry]
     private let base: EntryID
 
-    /// Opens both, after installing a snapshot that lies ready, and applies what is known to be committed.
+    /// Opens the log and the page store, installs any complete snapshot, and applies entries known to be committed.
     ///
     /// - Parameters:
-    ///   - disk: the directory's, or one that stands before it.
+    ///   - disk: the directory's disk, or a wrapper around it.
     ///   - seed: for a new log's salt.
     ///   - segmentBytes: the size of new segments of the log.
     ///   - recordsLastSegment: as in `LogOptions`.
-    ///   - options: of the page store.
     package init(
         directory: DataDirectory, disk: any Disk, seed: UInt64,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, recordsLastSegment: Bool = false,
@@ -90,14 +89,14 @@ package struct OpenedStore {
         incarnation = try LoopStore(pages: pages) { _ in }.incarnation()
     }
 
-    /// Whether this member has never taken part in anything.
+    /// Whether this member has no entries and has never seen a term.
     package var isBlank: Bool {
         recovered.lastIndex == 0 && recovered.hardState.term == 0 && base.index == .zero
     }
 
-    /// Whether this founder may have voted, and hold the tables that a first leader makes, but nothing after them.
+    /// Whether this initial member has applied nothing, and holds at most the first leader's entry creating the tables.
     ///
-    /// It can't tell whether the cluster was founded: the others may have agreed on that and gone on without it.
+    /// Such a member cannot know whether bootstrap succeeded: the other members may have completed it on their own.
     package var isUndecided: Bool {
         base.index == .zero && entries.count { !$0.payload.isEmpty } <= 1
     }
@@ -108,19 +107,19 @@ package struct OpenedStore {
             || entries.contains { $0.kind != .noop }
     }
 
-    /// Applies entries that are not known to be committed; returns how many.
+    /// Applies the entries that are not known to be committed; returns their number.
     ///
-    /// Only for commands on a member that is left alone.
+    /// Only for offline commands on the sole surviving member.
     package func applyRest() throws(StorageError) -> Int {
         var parts = BatchParts()
         for entry in entries { try Self.publish(parts.add(entry), on: pages) }
         return entries.count
     }
 
-    /// Applies entries again; a damaged database ends that early, for the running member fetches a good copy, or
-    /// ends where there is none (`Replica.applyUnlessCorrupt`).
+    /// Replays committed entries, stopping early if the database is corrupt.
     ///
-    /// - Returns: whether it came to the end; the parts of an unfinished batch there are left to the running member.
+    /// The running member then fetches an intact copy, or exits if there is none (`Replica.applyUnlessCorrupt`).
+    /// - Returns: whether replay reached `last`; an incomplete batch at the end is left to the running member.
     private static func redo(
         _ log: LogStore, _ pages: PageStore, from first: UInt64, through last: UInt64
     ) throws(StorageError) -> Bool {
@@ -131,7 +130,7 @@ package struct OpenedStore {
                 do throws(StorageError) {
                     try publish(parts.add(Entry(entry)), on: pages)
                 } catch {
-                    // What an interrupted checkpoint has torn must not be seen.
+                    // Fail while recovering: pages torn by an interrupted checkpoint must never become visible.
                     guard Corruption(error) != nil, !pages.isRecovering else { throw error }
                     pages.discard(after: pages.committedState.index)
                     return false
@@ -142,7 +141,6 @@ package struct OpenedStore {
         return true
     }
 
-    /// Applies the entries of one batch, and publishes it.
     private static func publish(_ batch: [Entry], on pages: PageStore) throws(StorageError) {
         guard let last = batch.last?.id else { return }
         for entry in batch { try pages.apply(entry) }
@@ -170,15 +168,15 @@ package struct OpenedStore {
         return part
     }
 
-    /// Entry bytes held at once while redoing.
+    /// The maximum size of the entries held in memory at once during replay.
     private static let partBytesMax = 4 << 20
 
-    /// The consensus core as the log says it was.
+    /// Creates the `RaftNode` from the recovered log.
     func restore(
         _ settings: ReplicaSettings, preVote: Bool = true
     ) throws(StorageError) -> RaftNode {
         try checkCluster(settings.identity)
-        // Else the first checkpoint would fail on it, minutes after each start.
+        // Otherwise the first checkpoint would fail on the unreadable slot, minutes after each start.
         try pages.rewriteUnreadableSlot()
         let own = MemberID(settings.identity.memberID)
         var restored = Restored(membership: try membership(settings.initialMembers))
@@ -200,7 +198,7 @@ package struct OpenedStore {
             ReplicaSettings.ticksPerHeartbeat + 1,
             Int(settings.electionTimeoutMilliseconds / settings.tickMilliseconds))
         configuration.electionJitterTicks = configuration.electionTimeoutTicks
-        // Shorter heartbeats make no leader quicker: a batch of requests may take a part of this time.
+        // The threshold does not shrink with the heartbeat interval: one batch can occupy the leader for part of it.
         let given = Int(settings.failoverTimeoutMilliseconds)
         let threshold = given > 0 ? given : ReplicaSettings.suspicionMillisecondsMin
         let suspicion = max(
@@ -218,7 +216,7 @@ package struct OpenedStore {
         return RaftNode(configuration: configuration, restoring: restored)
     }
 
-    /// Refuses tables that name another cluster than the directory does: a recovery was interrupted.
+    /// Throws if the tables and the directory have different cluster IDs, which means a recovery was interrupted.
     private func checkCluster(_ identity: Identity) throws(StorageError) {
         guard pages.committedState.pageCount > 0 else { return }
         let stored: Int64?
@@ -227,7 +225,7 @@ package struct OpenedStore {
                 try MetaTable(connection: reader.connection).value(.clusterID)
             }
         } catch {
-            // As below: a member with damaged tables listens until it is repaired.
+            // As in `membership`: a member with corrupt tables starts, and only receives messages until it is repaired.
             guard Corruption(error) != nil else { throw error }
             return
         }
@@ -235,9 +233,9 @@ package struct OpenedStore {
         throw .unfinished(directory: directoryPath)
     }
 
-    /// Who takes part as of what is applied: as the table says, once there is one.
+    /// Returns the applied membership from the member table, or `initialMembers` if the database is empty.
     ///
-    /// Nobody, if the table is damaged: the member then votes for nobody but listens, until it is repaired.
+    /// If the table is corrupt the membership is empty: the member receives messages but does not vote until repaired.
     private func membership(_ initialMembers: [MemberRow]) throws(StorageError) -> Membership {
         guard pages.committedState.pageCount > 0 else { return Membership(initialMembers) }
         do throws(StorageError) {

@@ -4,9 +4,9 @@
 internal import Storage
 
 extension PageStore {
-    /// Writes a bad page anew if memory still has it as it was; false if somebody else has to help.
+    /// Rewrites a corrupt page from an intact copy in memory; returns false if there is no such copy.
     ///
-    /// - Throws: as `repair`. A write or a sync that failed ends the node, as in a checkpoint.
+    /// - Throws: the errors of `repair`. A failed write or sync stops the node, as in a checkpoint.
     func repairFromMemory(_ page: UInt32) throws(StorageError) -> Bool {
         guard let copy = ownCopy(of: page) else { return false }
         try repair([copy])

@@ -1,37 +1,37 @@
-// FetchPlan.swift: when a member may fetch pages from another one, and what it relies on then.
-// Belongs here: that decision. Never here: a transfer (SnapshotFetch.swift), who needs one (Raft,
+// FetchPlan.swift: when a member may fetch pages from a peer, and which local pages the transfer may reuse.
+// Belongs here: that decision. Never here: the transfer (SnapshotFetch.swift), detecting the need for one (Raft,
 // Replica+Corruption.swift).
 
 package import Storage
 
-/// The transfers of one process, one after the other; its owner guards it.
+/// Schedules the transfers of a process, one at a time; not thread-safe.
 package struct FetchPlan {
     /// Whether a transfer is under way, or a complete snapshot waits to be installed.
     package private(set) var isFetching = false
     private var next = Tick(milliseconds: 0)
     private var trust = SnapshotTrust()
 
-    /// After an attempt that failed the next begins no sooner.
+    /// The delay before retrying a failed transfer.
     private static let retryMilliseconds: UInt64 = 500
-    /// The same after one that found no space: most of a snapshot may have come in vain.
+    /// The retry delay after a full disk; longer, because each attempt may waste most of a snapshot transfer.
     private static let fullMilliseconds: UInt64 = 30_000
 
     package init() {}
 
-    /// Begins a transfer; false if one is under way, or was tried a moment ago.
+    /// Starts a transfer; returns false if one is running or the retry delay has not elapsed.
     package mutating func begin(now: Tick) -> Bool {
         guard !isFetching, now >= next else { return false }
         isFetching = true
         return true
     }
 
-    /// What a transfer must not rely on, for all that is known of the own database.
+    /// Returns the local pages that a transfer must not reuse, given the known corruption and earlier failures.
     package func untrustedPages(_ corruption: Corruption?) -> Corruption? { trust.untrustedPages(corruption) }
 
-    /// A transfer ended without a snapshot to install.
+    /// Records that a transfer ended without a snapshot to install.
     ///
-    /// A complete one counts as under way, so that nothing is fetched until it is installed, and no checkpoint of a
-    /// damaged database overtakes it.
+    /// Not called for a complete snapshot, which counts as running until installed. That blocks further fetches and
+    /// keeps a checkpoint of the corrupt database from overtaking the snapshot.
     package mutating func ended(_ error: StorageError?, now: Tick) {
         isFetching = false
         if let error { trust.failed(error) }

@@ -1,18 +1,16 @@
-// PageRepair+Log.swift: another member's copies of pages put to use: older ones are brought up to date by the own log.
-// Belongs here: reading the entries, telling the replica. Never here: what entries do to pages
-// (Storage/Snapshot/PageRepair.swift).
+// PageRepair+Log.swift: repairs pages from a peer's copies, replaying the local log onto copies that are older.
+// Belongs here: reading entries, notifying the replica. Never here: applying them (Storage/Snapshot/PageRepair.swift).
 
 internal import Raft
 internal import Storage
 
 extension PageRepair {
-    /// Bytes of entries read at a time.
     private static let readBytes = 1 << 20
 
-    /// Mends bad pages with the copies that came, and tells the replica.
+    /// Repairs corrupt pages from the received copies and notifies the replica.
     ///
-    /// - Returns: those that are still bad.
-    /// - Throws: as `finish`. A write or a sync that failed ends the node, as in a checkpoint.
+    /// - Returns: the pages that are still corrupt.
+    /// - Throws: the errors of `finish`. A failed write or sync stops the node, as in a checkpoint.
     func repair(
         _ bad: [UInt32], with log: LogStore, notify: (ReplicaNotification) -> Void
     ) throws(StorageError) -> [UInt32] {
@@ -29,10 +27,9 @@ extension PageRepair {
         return remaining
     }
 
-    /// Lays over older copies what the log says has changed since.
+    /// Brings older copies up to date by replaying the log.
     ///
-    /// Ends early at an entry that can't be read: copies that would need it turn out to be wrong, and a snapshot is
-    /// what is left.
+    /// Stops at an unreadable entry. Copies that need that entry then fail verification, and a snapshot is fetched.
     private func replay(_ log: LogStore) {
         guard let due = missingEntries(logBeginsAt: log.firstIndex) else { return }
         do throws(StorageError) {
@@ -45,7 +42,7 @@ extension PageRepair {
                 for entry in found { try replay(parts.add(Entry(entry))) }
                 next += UInt64(found.count)
             }
-            // The last of them changed a page of the file, so their batch was finished.
+            // The last held entry changed a checkpointed page, so its batch is known to be complete.
             try replay(parts.held)
         } catch {
             return

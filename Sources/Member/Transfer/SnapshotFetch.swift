@@ -1,23 +1,22 @@
-// SnapshotFetch.swift: one transfer at the end that fetches: single pages first, where those are damaged, then a whole
-// state.
-// Belongs here: what is asked, and what follows from each piece. Never here: pages and files (Storage/Snapshot),
-// threads and connections (its hosts), when the next one begins (FetchPlan.swift).
+// SnapshotFetch.swift: the receiving side of a transfer: corrupt pages first, if any, then a full snapshot.
+// Belongs here: requests, handling each chunk. Never here: pages and files (Storage/Snapshot), threads and connections
+// (the hosts), scheduling (FetchPlan.swift).
 
 package import Storage
 
-/// One transfer; confined to a thread at a time.
+/// One transfer; used by one thread at a time.
 package final class SnapshotFetch {
-    /// What follows from a piece.
+    /// The result of handling a chunk.
     package enum Step {
-        /// The next piece.
+        /// More chunks are expected.
         case more
-        /// Another question; the answer to the one before is over.
+        /// The response is complete, and this request must be sent next.
         case request(SnapshotFetchRequest)
-        /// All that was damaged is whole again.
+        /// All corrupt pages are repaired.
         case repaired
-        /// A snapshot lies ready to be installed.
+        /// A snapshot is ready to install.
         case complete(StoreState)
-        /// Nobody sends this piece here: the transfer is over.
+        /// The chunk violates the protocol, which ends the transfer.
         case unexpected
     }
 
@@ -32,17 +31,17 @@ package final class SnapshotFetch {
     private let disk: any Disk
     private let directory: String
     private let notify: (ReplicaNotification) -> Void
-    /// What of the own database must not be relied on.
+    /// The parts of the local database that must not be reused.
     private var corruption: Corruption?
-    /// Pages that the other member's copies have made whole.
+    /// The number of pages repaired from the peer's copies.
     package private(set) var repairedCount = 0
     private var phase = Phase.idle
-    /// The entry without which a snapshot is of no use.
+    /// The minimum log index that a snapshot must include to be useful.
     package var indexMin: UInt64 = 0
 
     /// - Parameters:
-    ///   - directory: the store's.
-    ///   - notify: called with what the replica has to know of the database file.
+    ///   - directory: the store's directory.
+    ///   - notify: reports repairs, fatal write errors and outdated snapshots to the replica.
     package init(
         _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
         directory: String,
@@ -52,20 +51,19 @@ package final class SnapshotFetch {
         (self.disk, self.directory, self.notify) = (disk, directory, notify)
     }
 
-    /// Pages of the database file that are known to be bad.
     package var badPages: [UInt32] {
         if case .pages(let bad)? = corruption { bad } else { [] }
     }
 
-    /// Looks for more bad pages around those that were met, as long as `shouldContinue` says.
+    /// Scans for more corrupt pages near the known ones, until `shouldContinue` returns false.
     package func search(while shouldContinue: () -> Bool) throws(StorageError) {
         guard case .pages(let known)? = corruption else { return }
         corruption = .pages(try pages.corruptPages(near: known, while: shouldContinue))
     }
 
-    /// The first question.
+    /// Returns the first request to send.
     ///
-    /// - Parameter sendsSinglePages: whether the other member knows how to; an older one does not.
+    /// - Parameter sendsSinglePages: whether the peer supports requests for single pages; older releases do not.
     package func begin(sendsSinglePages: Bool = true) throws(StorageError) -> SnapshotFetchRequest {
         guard sendsSinglePages, case .pages(let bad)? = corruption else { return try requestState() }
         let request = pages.request(for: bad)
@@ -81,7 +79,7 @@ package final class SnapshotFetch {
         return .state(staging.baseline)
     }
 
-    /// Takes a piece of the answer.
+    /// Handles the next chunk of the response.
     package func take(_ chunk: TransferChunk) throws(StorageError) -> Step {
         switch (phase, chunk) {
         case (.repairing(let repair), .copies(let bytes)): try repair.take(bytes)
@@ -99,7 +97,7 @@ package final class SnapshotFetch {
         return .more
     }
 
-    /// Mends what the other member has copies of; a whole state is left for the rest.
+    /// Repairs the pages that the peer sent, and requests a full snapshot if any remain corrupt.
     private func finishRepair(_ repair: PageRepair) throws(StorageError) -> Step {
         guard case .pages(let bad)? = corruption else { return .unexpected }
         let remaining = try repair.repair(bad, with: log, notify: notify)
@@ -108,14 +106,14 @@ package final class SnapshotFetch {
         return remaining.isEmpty ? .repaired : .request(try requestState())
     }
 
-    /// Nothing comes any more: the next transfer goes on from here.
+    /// Saves the progress of an interrupted transfer, so that the next transfer can resume.
     package func suspend() throws(StorageError) {
         if case .staging(let staging) = phase { try staging.save() }
     }
 }
 
 extension SnapshotStaging {
-    /// Opens the staging of a running member, which relies on its own database as far as it is whole.
+    /// Opens snapshot staging for a running member, reusing the intact pages of its database.
     fileprivate static func open(
         disk: any Disk, directory: String, pages: PageStore, corruption: Corruption?
     ) throws(StorageError) -> SnapshotStaging {

@@ -1,10 +1,10 @@
-// SnapshotFrames.swift: questions and answers of a transfer as frames of a peer connection.
-// Belongs here: which frame is what. Never here: their order (SnapshotFetch.swift), bytes of pages (Storage).
+// SnapshotFrames.swift: maps transfer requests and responses to peer connection frames.
+// Belongs here: frame kinds. Never here: their order (SnapshotFetch.swift), page encoding (Storage).
 
 internal import Storage
 
 extension SnapshotFetchRequest {
-    /// Nil if a frame is no such question.
+    /// Decodes a frame; nil if it is not a valid fetch request.
     package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
         case .pagesRequest:
@@ -26,7 +26,7 @@ extension SnapshotFetchRequest {
 }
 
 extension TransferChunk {
-    /// Nil if a frame is no part of an answer.
+    /// Decodes a frame; nil if it is not a valid response chunk.
     package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
         case .pageCopies: self = .copies(bytes)

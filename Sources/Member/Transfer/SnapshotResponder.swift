@@ -1,18 +1,17 @@
-// SnapshotResponder.swift: the answer to one question of a member that fetches pages, piece by piece.
-// Belongs here: the order of the pieces. Never here: which pages (Storage/Snapshot), pace and connections (its hosts).
+// SnapshotResponder.swift: produces the response to one fetch request, chunk by chunk.
+// Belongs here: chunk order. Never here: selecting pages (Storage/Snapshot), pacing and connections (the hosts).
 
 package import Storage
 
-/// What one end of a transfer sends for one question; it pins a state for as long as it lives.
+/// The sending side of one fetch request; pins a database state for its lifetime.
 package final class SnapshotResponder {
     private var copies: PageCopies?
-    /// Where a whole state comes from; nil for single pages.
+    /// The source of a full snapshot; nil for a request for single pages.
     package let source: SnapshotSource?
-    /// What comes next, unless the pages do.
+    /// A chunk to send before the pages.
     private var next: TransferChunk?
     private var isFinished = false
 
-    /// - Throws: if the state can't be read.
     package init(to fetchRequest: SnapshotFetchRequest, from pages: PageStore) throws(StorageError) {
         switch fetchRequest {
         case .pages(let request):
@@ -25,7 +24,7 @@ package final class SnapshotResponder {
         }
     }
 
-    /// The next piece, with about so many bytes of pages; nil once all is said.
+    /// Returns the next chunk, with about `bytesMax` bytes of pages; nil once the response is complete.
     package func next(bytesMax: Int) throws(StorageError) -> TransferChunk? {
         guard !isFinished else { return nil }
         if let chunk = next {

@@ -1,19 +1,18 @@
-// SnapshotTrust.swift: whether the next snapshot may build on the database file that is here.
-// Belongs here: what failed attempts say about that. Never here: transfers (SnapshotFetch.swift).
-// Why: checksums and indexes of the file may be damaged too. Then what came and what is here never add up to the
-// sender's database, however often it is tried.
+// SnapshotTrust.swift: whether the next snapshot may reuse pages of the local database file.
+// Belongs here: inferring that from failed attempts. Never here: transfers (SnapshotFetch.swift).
+// Why: the file's checksums and indexes may be corrupt too. Fetched and local pages then never combine into the
+// sender's database, however often the transfer is retried.
 
 internal import Storage
 
-/// Remembers over the attempts of one process what the file is worth.
+/// Tracks, across the transfers of a process, whether the local database file can be trusted.
 struct SnapshotTrust {
     private var failures = 0
     private var isDistrusted = false
 
-    /// Attempts that end because the file seems to be newer, until it is not believed.
+    /// The file is distrusted after this many attempts fail because it appears newer than the snapshot.
     private static let failuresMax = 3
 
-    /// An attempt failed.
     mutating func failed(_ error: StorageError) {
         switch error {
         case .corrupt, .corruptPage: isDistrusted = true
@@ -26,6 +25,6 @@ struct SnapshotTrust {
         }
     }
 
-    /// What the next attempt must not rely on.
+    /// Returns the local pages that the next attempt must not reuse.
     func untrustedPages(_ corruption: Corruption?) -> Corruption? { isDistrusted ? .everything : corruption }
 }

@@ -1,32 +1,29 @@
-// TransferChunk.swift: what the two ends of a transfer say to each other.
-// Belongs here: questions, and the pieces of an answer in their order. Never here: frames (SnapshotFrames.swift), pages
-// (Storage/Snapshot).
+// TransferChunk.swift: the messages of a page or snapshot transfer.
+// Belongs here: requests, response chunks. Never here: frames (SnapshotFrames.swift), pages (Storage/Snapshot).
 // Source: Replication.md, "Snapshots".
 
 package import Storage
 
-/// What a member asks another one for.
 package enum SnapshotFetchRequest {
-    /// Single pages that its file has lost.
+    /// Requests single pages that are corrupt in the requester's file.
     case pages(PageRequest)
-    /// A whole state, of which it has this much.
+    /// Requests a full snapshot; the baseline describes what the requester already has.
     case state(SnapshotBaseline)
 }
 
-/// A piece of the answer.
+/// A part of the response to a `SnapshotFetchRequest`.
 package enum TransferChunk {
     /// Copies of single pages.
     case copies([UInt8])
-    /// There are no more of them.
     case copiesEnd
-    /// The state whose pages follow.
+    /// The state of the snapshot, sent before its pages.
     case state(StoreState)
-    /// Pages of it.
+    /// Pages of the snapshot.
     case pages([UInt8])
-    /// All have been sent.
+    /// The end of the snapshot.
     case end
 
-    /// Whether it has bytes of pages, and so a pace.
+    /// Whether the chunk carries page data and is therefore rate-limited.
     package var hasPages: Bool {
         switch self {
         case .copies, .pages: true

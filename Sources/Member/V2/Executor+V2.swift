@@ -1,13 +1,13 @@
-// Executor+V2.swift: commands of API v2 among the requests of a batch.
-// Belongs here: what they have in common with all other writes. Never here: the tree (V2Tree.swift).
+// Executor+V2.swift: executes API v2 commands as part of a batch.
+// Belongs here: the checks shared with other writes. Never here: the tree (V2Tree.swift).
 
 internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Carries out a command; one that the tree refuses has an answer too, which names the reason.
+    /// Executes a command and returns its encoded response, which carries the error if the tree rejects the command.
     ///
-    /// The member that was asked may not know yet that calls are checked.
+    /// Permissions are checked here because the member that received the request may not know yet that auth is on.
     func run(_ command: V2Command, by principal: Principal) throws(RequestFailure) -> [UInt8] {
         if command.action != .expire, !command.isRegistration {
             if auth.isEnabled {

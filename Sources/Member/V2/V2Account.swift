@@ -1,19 +1,19 @@
-// V2Account.swift: users and roles of API v2 as clients send them, and as the tree keeps them.
-// Belongs here: their JSON, what a change makes of them. Never here: who may do what (V2Users.swift), storing.
-// Source: etcd 3.5, whose own tree has the same texts: what comes from there can be taken as it is.
+// V2Account.swift: API v2 users and roles, as sent by clients and as stored in the tree.
+// Belongs here: their JSON, applying updates. Never here: authorization (V2Users.swift), storage.
+// Source: etcd 3.5, which stores the same JSON in its tree, so its data can be imported unchanged.
 
 package import Etcd
 
-/// What a request under /v2/auth is about.
+/// The resource that a request under /v2/auth addresses.
 package enum V2Account: Hashable, Sendable {
     case users
     case user(String)
     case roles
     case role(String)
-    /// Whether requests are checked.
+    /// The flag that enables v2 auth.
     case authEnabled
 
-    /// Reads where the tree has it; nil for a place where it has nothing.
+    /// Parses a path of the auth tree; nil if the path names no resource.
     package init?(_ path: V2Path) {
         let names = path.names.map { String(decoding: $0, as: UTF8.self) }
         switch (names.first, names.count) {
@@ -26,7 +26,7 @@ package enum V2Account: Hashable, Sendable {
         }
     }
 
-    /// Where the tree has it.
+    /// The resource's path in the auth tree.
     var path: V2Path {
         let names =
             switch self {
@@ -40,7 +40,7 @@ package enum V2Account: Hashable, Sendable {
     }
 }
 
-/// Why a request under /v2/auth is refused, as HTTP says it.
+/// The HTTP status and message that reject a request under /v2/auth.
 package struct V2AccountRefusal: Error, Hashable, Sendable {
     package let status: Int
     package let text: String
@@ -49,21 +49,20 @@ package struct V2AccountRefusal: Error, Hashable, Sendable {
         (self.status, self.text) = (status, text)
     }
 
-    /// Whoever asks may not.
     package static let credentials = V2AccountRefusal(401, "Insufficient credentials")
     /// The directory has as many entries as `V2Command.entriesMax` allows.
     package static let directoryFull = V2AccountRefusal(403, "the directory is full")
 }
 
-/// A user of API v2, or what is to become of one.
+/// An API v2 user, or an update to a user.
 package struct V2User: Equatable {
-    /// The role that may do everything, and the user who always has it.
+    /// The name of the superuser role, and of the user that always has that role.
     static let root = "root"
 
     package var name = ""
-    /// The password of a client's request, else its hash.
+    /// Plaintext in a client's request; otherwise the password's hash.
     package var password = ""
-    // Go tells a list that is missing from an empty one, and clients see which it is.
+    // Optional because Go encodes a nil list and an empty list differently, and clients see the difference.
     package var roles: [String]?
     package var grant: [String]?
     package var revoke: [String]?
@@ -82,7 +81,7 @@ package struct V2User: Equatable {
         }
     }
 
-    /// Whether it changes the roles of a user who has to be there.
+    /// Whether this grants or revokes roles, which requires the user to exist.
     package var isUpdate: Bool { grant?.isEmpty == false || revoke?.isEmpty == false }
 
     package var json: [UInt8] {
@@ -103,7 +102,6 @@ package struct V2User: Equatable {
         return json.bytes
     }
 
-    /// The user after a change.
     func changed(by change: V2User) throws(V2AccountRefusal) -> V2User {
         var user = self
         (user.grant, user.revoke) = (nil, nil)
@@ -126,7 +124,7 @@ package struct V2User: Equatable {
     }
 }
 
-/// The keys that a role is about; a pattern is a whole path, or the beginning of many with `*` at its end.
+/// The key patterns that a role may read and write; each is a full path, or a prefix followed by `*`.
 package struct V2Permissions: Equatable {
     var read: [String]?
     var write: [String]?
@@ -193,9 +191,9 @@ package struct V2Permissions: Equatable {
     }
 }
 
-/// A role of API v2, or what is to become of one.
+/// An API v2 role, or an update to a role.
 package struct V2Role: Equatable {
-    /// What whoever proves to be nobody has.
+    /// The role of unauthenticated clients.
     static let guest = "guest"
 
     package var name = ""
@@ -222,7 +220,7 @@ package struct V2Role: Equatable {
         (self.name, self.permissions) = (name, permissions)
     }
 
-    /// Whether it changes the permissions of a role that has to be there.
+    /// Whether this grants or revokes permissions, which requires the role to exist.
     package var isUpdate: Bool { grant?.isEmpty == false || revoke?.isEmpty == false }
 
     package var json: [UInt8] {
@@ -243,7 +241,6 @@ package struct V2Role: Equatable {
         return json.bytes
     }
 
-    /// The role after a change.
     func changed(by change: V2Role) throws(V2AccountRefusal) -> V2Role {
         var role = V2Role(name: name, permissions)
         if let grant = change.grant { role.permissions = try role.permissions.granting(grant) }
@@ -252,7 +249,7 @@ package struct V2Role: Equatable {
     }
 }
 
-/// A set of texts that are the same only if their bytes are.
+/// A set of strings compared by bytes, not by Unicode equivalence.
 private struct V2Texts {
     private var texts: Set<[UInt8]>
 
@@ -260,13 +257,13 @@ private struct V2Texts {
         texts = Set((list ?? []).map { Array($0.utf8) })
     }
 
-    /// Whether it was not there before.
+    /// Returns false if the string was already present.
     mutating func insert(_ text: String) -> Bool { texts.insert(Array(text.utf8)).inserted }
 
-    /// Whether it was there.
+    /// Returns false if the string was absent.
     mutating func remove(_ text: String) -> Bool { texts.remove(Array(text.utf8)) != nil }
 
-    /// All of them, in the order of their bytes.
+    /// The strings in byte order.
     var list: [String] {
         texts.sorted { $0.lexicographicallyPrecedes($1) }.map {
             String(decoding: $0, as: UTF8.self)
@@ -275,7 +272,7 @@ private struct V2Texts {
 }
 
 extension V2JSON {
-    /// Appends a list of texts; nil is null.
+    /// Appends an array of strings, or `null` for nil.
     fileprivate mutating func append(texts: [String]?) {
         guard let texts else { return append("null") }
         append("[")

@@ -1,18 +1,18 @@
-// V2Command.swift: what a client of API v2 asks of the leader, and what it answers, as bytes between members.
-// Belongs here: fields and their numbers. Never here: what is done (V2Tree.swift), forms and headers (Server/HTTP).
-// Numbers are never used again for another field. Of a command 1 stays free: there older releases look for a lease.
+// V2Command.swift: API v2 write commands and their responses, as encoded between members.
+// Belongs here: fields and their numbers. Never here: execution (V2Tree.swift), forms and headers (Server/HTTP).
+// Field numbers are never reused. Field 1 of a command stays unused, because older releases read a lease ID there.
 
 package import Etcd
 
-/// A change of the tree.
+/// A request to change the tree.
 package struct V2Command: WireMessage, Hashable {
     package enum Action: UInt64, Sendable {
-        /// Stores a key, or makes a directory; with conditions, only where they hold.
+        /// Stores a key or creates a directory, subject to any conditions.
         case put = 1
-        /// Makes a key below the path, under a name that sorts behind all before.
+        /// Creates a key under the path, with a generated name that sorts after all earlier generated names.
         case post
         case delete
-        /// Removes what has outlived its time, and writes down the time.
+        /// Removes expired nodes and persists the current time.
         case expire
     }
 
@@ -22,29 +22,28 @@ package struct V2Command: WireMessage, Hashable {
     package var value = Bytes()
     package var isDirectory = false
     package var isRecursive = false
-    /// Empty for any.
+    /// The value that the key must have; empty for no condition.
     package var previousValue = Bytes()
-    /// 0 for any.
+    /// The modified index that the key must have; 0 for no condition.
     package var previousIndex: UInt64 = 0
-    /// Whether the key has to be there, or must not be; nil if either will do.
+    /// Whether the key must exist or must not exist; nil for no condition.
     package var previousExists: Bool?
-    /// Seconds to live; nil for ever.
+    /// The TTL in seconds; nil if the node never expires.
     package var timeToLive: UInt64?
-    /// Whether only the time to live changes, without a word to watches.
+    /// Whether only the TTL changes, without notifying watchers.
     package var isRefresh = false
-    /// Whether the answer leaves the nodes out.
     package var omitsNodes = false
-    /// The time since 1970 where it was asked, in nanoseconds: clients see when keys end by it.
+    /// The receiving member's Unix time in nanoseconds, from which the expiration shown to clients is computed.
     package var time: Int64 = 0
-    /// What of users and roles is changed, by the JSON in `value`; nil for a change of keys.
+    /// The auth resource to change with the JSON in `value`; nil for a change of keys.
     ///
-    /// `path` is empty then: an older release refuses to change the root of a tree.
+    /// If set, `path` is empty, so that an older release rejects the command as a change to the root of a tree.
     package private(set) var account: V2Account?
-    /// Who asks, among the users of API v2; nil for whoever has not said to be anybody.
+    /// The authenticated v2 user; nil for an anonymous client.
     package var login: V2Login?
-    /// Whether the path was asked for with a slash at its end, which permissions tell apart.
+    /// Whether the requested path had a trailing slash, which matters for permission patterns.
     package var endsWithSlash = false
-    /// Whether its client has shown the token of a discovery service; what that is good for is in V2Token.swift.
+    /// Whether the client presented a discovery token; V2Token.swift defines what the token allows.
     package var hasDiscoveryToken = false
     /// How many entries, hidden ones included, the parent directory may have afterwards; 0 for any number.
     ///
@@ -55,12 +54,12 @@ package struct V2Command: WireMessage, Hashable {
 
     private init() {}
 
-    /// What it does to the tree, by etcd's names.
+    /// The operation on the tree, named as in etcd.
     package enum Operation: String, Sendable, CaseIterable {
         case set, create, update, compareAndSwap, delete, compareAndDelete, expire
     }
 
-    /// What its fields mean together.
+    /// The operation that results from the action and its conditions.
     package var operation: Operation {
         let isConditional = previousIndex > 0 || !previousValue.isEmpty
         switch action {
@@ -80,7 +79,6 @@ package struct V2Command: WireMessage, Hashable {
         self.path = Bytes(path.text)
     }
 
-    /// A change of a user or a role, or of whether requests are checked.
     package init(_ action: Action, _ account: V2Account) {
         self.action = action
         root = .auth
@@ -146,10 +144,10 @@ package struct V2Command: WireMessage, Hashable {
     }
 }
 
-/// Who somebody has proven to be among the users of API v2.
+/// The identity of an authenticated API v2 user.
 package struct V2Login: WireMessage, Hashable {
     package var name = Bytes()
-    /// That of the password that was right; empty if a certificate said the name.
+    /// The stored hash that the password matched; empty if the name came from a client certificate.
     package var hash = Bytes()
 
     package static var empty: Self { Self() }
@@ -176,17 +174,17 @@ package struct V2Login: WireMessage, Hashable {
     }
 }
 
-/// What became of a command.
+/// The result of a `V2Command`.
 package struct V2Response: WireMessage, Hashable {
-    /// The tree's index afterwards.
+    /// The tree's index after the command.
     package var index: Int64 = 0
-    /// The event, or what caused the error.
+    /// The event's JSON, or the cause of the error.
     package var body = Bytes()
-    /// Whether there was nothing of that name before.
+    /// Whether the node did not exist before.
     package var isCreated = false
-    /// 0 for none.
+    /// A `V2Error.Code`; 0 for no error.
     private var errorCode: UInt64 = 0
-    /// The status of a refusal that is no error of the tree; 0 for none.
+    /// The HTTP status of a `V2AccountRefusal`; 0 for none.
     private var refusalStatus: UInt64 = 0
 
     package static var empty: Self { Self() }
@@ -205,16 +203,16 @@ package struct V2Response: WireMessage, Hashable {
         (refusalStatus, body) = (UInt64(refusal.status), Bytes(Array(refusal.text.utf8)))
     }
 
-    /// Why users or roles forbid it; nil if they don't.
+    /// The auth error that rejected the command, if any.
     package var refusal: V2AccountRefusal? {
         guard let status = Int(exactly: refusalStatus), status != 0 else { return nil }
         return V2AccountRefusal(status, String(decoding: body.array, as: UTF8.self))
     }
 
-    /// Why the tree refused it; nil if it did not.
+    /// The tree error that rejected the command, if any.
     package var error: V2Error? {
         guard errorCode != 0 else { return nil }
-        // That of a newer release, which this one has no text for.
+        // An unknown code comes from a newer release and is reported as an internal error.
         let code = V2Error.Code(rawValue: errorCode) ?? .raftInternal
         return V2Error(code, body.array, at: index)
     }
@@ -242,7 +240,7 @@ package struct V2Response: WireMessage, Hashable {
 }
 
 extension V2Command {
-    /// What its texts take as JSON, in its response and its event: up to six times their own size.
+    /// The JSON-escaped size of the command's strings in its response and event, up to six times their raw size.
     package var escapedByteCount: Int {
         let count = path.count + value.count + previousValue.count
         guard count > 1 << 10 else { return count }

@@ -1,20 +1,20 @@
-// V2Dump.swift: the whole tree of API v2 in the form in which clients read it.
-// Belongs here: the order of nodes, the pace. Never here: what one client may see (V2Reader.swift), files (Offline).
+// V2Dump.swift: serializes the whole API v2 tree as the JSON of a recursive GET.
+// Belongs here: node order, chunking. Never here: client reads (V2Reader.swift), files (Offline).
 
 internal import Etcd
 package import Storage
 
-/// Writes what a client would get that reads everything, hidden keys included, in parts of bearable size.
+/// Produces the response to a recursive GET of the root, including hidden keys, in chunks of about 1 MiB.
 ///
-/// Nobody changes the store until the end.
+/// The store must not change until the dump is complete.
 package struct V2Dump {
-    /// A directory whose end was not written yet.
+    /// A directory whose JSON object is not closed yet.
     private struct Open {
         let node: TreeNode
         let path: [UInt8]
         /// The name of the last child that was written; nil before the first.
         var last: [UInt8]?
-        /// Those behind it that were read.
+        /// Children after `last` that are read but not yet written.
         var next: ArraySlice<TreeNode> = []
     }
 
@@ -22,7 +22,6 @@ package struct V2Dump {
     private let times: V2Times
     private var open: [Open] = []
     private var hasBegun = false
-    /// Keys that were written.
     package private(set) var keyCount = 0
 
     package init(_ tables: TreeTables) throws(StorageError) {
@@ -31,7 +30,7 @@ package struct V2Dump {
         times = V2Times(offset: state.offset, now: state.time + state.offset)
     }
 
-    /// The next part; nil at the end.
+    /// Returns the next chunk; nil at the end.
     package mutating func next() throws(StorageError) -> [UInt8]? {
         var json = V2JSON()
         if !hasBegun {
@@ -62,7 +61,7 @@ package struct V2Dump {
 
     private static let partBytes = 1 << 20
 
-    /// Writes a key, or begins a directory, whose own children come next.
+    /// Writes a key, or opens a directory so that its children are written next.
     private mutating func write(_ child: TreeNode, in index: Int, _ json: inout V2JSON) {
         json.append(open[index].last == nil ? ",\"nodes\":[" : ",")
         open[index].last = child.name

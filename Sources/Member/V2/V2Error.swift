@@ -1,10 +1,10 @@
-// V2Error.swift: the errors of etcd's API v2: number, text, and how HTTP says it.
+// V2Error.swift: the errors of etcd's API v2: code, message and HTTP status.
 // Belongs here: the table. Never here: when an error occurs (V2Tree.swift; V2KeysRequest.swift for forms).
-// Source: etcd 3.5, errorcode of API v2; each text is what its clients print.
+// Source: etcd 3.5, errorcode of API v2; clients print these messages.
 
-/// Why a request over API v2 was refused.
+/// An API v2 error response.
 package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What went wrong, by etcd's numbers.
+    /// etcd's error codes.
     package enum Code: UInt64, Sendable, CaseIterable {
         case keyNotFound = 100
         case compareFailed = 101
@@ -26,12 +26,11 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     package let code: Code
-    /// What of the request it was.
+    /// The part of the request that caused the error, such as the key.
     package let cause: [UInt8]
-    /// The index of the tree at which it was refused; 0 if the tree was not asked.
+    /// The tree's index when the request failed; 0 if it failed before reaching the tree.
     package let index: Int64
 
-    /// Its client may not ask for that.
     package static let credentials = V2Error(.unauthorized, V2AccountRefusal.credentials.text)
 
     package init(_ code: Code, _ cause: [UInt8] = [], at index: Int64 = 0) {
@@ -42,7 +41,7 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
         self.init(code, Array(cause.utf8), at: index)
     }
 
-    /// The status of the answer.
+    /// The HTTP status code.
     package var status: Int {
         switch code {
         case .keyNotFound: 404
@@ -76,13 +75,13 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// For logs: without values, which a comparison that failed has as its cause.
+    /// The text for logs; omits the cause of a failed comparison, which contains values.
     package var description: String {
         cause.isEmpty || code == .compareFailed
             ? text : "\(text) (\(String(decoding: cause, as: UTF8.self)))"
     }
 
-    /// The body of the answer.
+    /// The JSON body of the response.
     package var body: [UInt8] {
         var json = V2JSON()
         json.append("{\"errorCode\":\(code.rawValue),\"message\":")

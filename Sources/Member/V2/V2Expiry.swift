@@ -1,14 +1,14 @@
-// V2Expiry.swift: when nodes of API v2 end, and their end.
-// Belongs here: the tree's own time. Never here: when a member looks (Services/V2), how times are told (V2JSON.swift).
+// V2Expiry.swift: TTL expiry of API v2 nodes.
+// Belongs here: tree time, expiry. Never here: when expiry runs (Services/V2), formatting times (V2JSON.swift).
 //
-// Nodes end by a time that only leaders count, each by its own clock, from where the one before wrote it down. While
-// nobody leads it stands still. So no clock that is wrong or jumps lets a key end early; after a change of leaders keys
-// live longer by what was not written down.
+// Nodes expire by tree time. Each leader advances it by its own clock from the last persisted value, and it stops while
+// there is no leader. A wrong or jumping clock therefore never expires a key early; after a leader change, keys live
+// longer by the time that was not persisted.
 
 internal import Etcd
 internal import Storage
 
-/// One change on its way: what the client asked for, and the time.
+/// A command being executed, with its times resolved.
 struct V2Change {
     let path: V2Path
     let value: [UInt8]
@@ -18,10 +18,10 @@ struct V2Change {
     let previousIndex: Int64
     let isRefresh: Bool
     let omitsNodes: Bool
-    /// The tree's own time.
+    /// The current tree time, in nanoseconds.
     let time: Int64
     let times: V2Times
-    /// In the tree's time; 0 for never.
+    /// The node's expiry in tree time; 0 for never.
     let expires: Int64
 
     var root: V2Path.Root { path.root }
@@ -41,26 +41,26 @@ struct V2Change {
     }
 }
 
-/// The tree's time under one leader.
+/// Tracks tree time during one leader's term.
 struct V2Clock {
-    /// The time at a moment of the leader's clock; nil if no command has begun it.
+    /// A tree time and the leader's tick at that time; nil until the first command.
     private var base: (time: Int64, tick: Tick)?
-    /// Whether `written` was read.
+    /// Whether `written` has been loaded.
     private var hasBegun = false
     private var written = TreeState(firstIndex: 0)
 
-    /// The time, in nanoseconds.
+    /// Returns the tree time in nanoseconds.
     func time(_ now: Tick) -> Int64 {
         guard let base else { return 0 }
         return base.time + Int64(now.since(base.tick)) * 1_000_000
     }
 
-    /// How times are told to clients now.
+    /// Returns the conversion from tree time to the times that clients see.
     func times(_ now: Tick) -> V2Times {
         V2Times(offset: written.offset, now: time(now) + written.offset)
     }
 
-    /// When something with so many seconds left ends from now on; 0 for never, also if that is beyond all dates.
+    /// Returns the expiry in tree time for a TTL starting now; 0 (never) without a TTL or beyond `expiryMax`.
     func expiry(after seconds: UInt64?, _ now: Tick) -> Int64 {
         guard let seconds, let whole = Int64(exactly: seconds) else { return 0 }
         #if SIMULATION
@@ -73,15 +73,15 @@ struct V2Clock {
         return lengthOverflows || endOverflows || end > V2Limits.expiryMax ? 0 : end - written.offset
     }
 
-    /// Goes on from what is written down, without a leader's clock.
+    /// Starts from a persisted state without a leader's clock, for log replay.
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
-    /// Goes on from the clock of the writer before this one, whose last batch is void.
+    /// Continues the clock of the previous writer, whose last batch was discarded.
     mutating func resume(from former: V2Clock) { base = former.base }
 
-    /// Goes on from the time that was written down last, and writes it down again if that is long ago.
+    /// Starts from the persisted tree time on first use, and later persists the time whenever it lags too far.
     ///
-    /// - Parameter requestTime: the time since 1970 by the clock of the member that was asked.
+    /// - Parameter requestTime: Unix time in nanoseconds on the member that received the request.
     mutating func begin(
         _ tables: TreeTables, requestTime: Int64, now: Tick
     ) throws(StorageError) {
@@ -89,10 +89,10 @@ struct V2Clock {
             hasBegun = true
             written = try tables.state()
             written.time = max(written.time, time(now))
-            // Nothing ends by it: it may as well be the right one.
+            // No node has a TTL, so tree time can safely jump forward to the wall clock.
             if try tables.firstExpiring() == nil { written.time = max(written.time, requestTime) }
             base = (written.time, now)
-            // This clock counts whole milliseconds: nobody is to see more seconds left than were asked for.
+            // Subtract 1 ms, the tick resolution, so that clients never see a TTL above the one they set.
             written.offset = requestTime - written.time - 1_000_000
             return try tables.set(written)
         }
@@ -102,7 +102,7 @@ struct V2Clock {
         try tables.set(written)
     }
 
-    /// Counts a node whose time was over.
+    /// Increments the persisted count of expired nodes.
     mutating func noteExpired(_ tables: TreeTables) throws(StorageError) {
         written.expired += 1
         try tables.set(written)
@@ -110,11 +110,7 @@ struct V2Clock {
 }
 
 extension V2Tree {
-    /// Ends what has outlived its time, as far as goes into one batch.
-    ///
-    /// - Parameters:
-    ///   - time: the tree's own.
-    ///   - times: how clients are told of it.
+    /// Removes the nodes that have expired at tree time `time`, up to the limits of one batch.
     func expire(at time: Int64, _ times: V2Times) throws(StorageError) {
         guard try tables.exist() else { return }
         var bytes = 0
@@ -123,7 +119,7 @@ extension V2Tree {
             guard bytes < V2Limits.bytesPerExpiryMax else { return }
             bytes += node.value.count
             guard let path = try path(of: node) else {
-                // Its directory has ended, and it with that.
+                // The node is inside an expired directory, so it is removed without an event.
                 try unlink(node)
                 noteChange()
                 continue
@@ -144,7 +140,7 @@ extension V2Tree {
         try clearExpiredDirectories()
     }
 
-    /// Takes a node out of its place; what lies in a directory is cleared later, for it may be much.
+    /// Removes a node from its parent; a directory's contents, which may be large, are queued for later removal.
     func unlink(_ node: TreeNode) throws(StorageError) {
         try tables.remove(node)
         guard node.isDirectory else { return }
@@ -154,7 +150,7 @@ extension V2Tree {
                 directory: node.directory, createdIndex: 0, modifiedIndex: 0))
     }
 
-    /// Clears directories that have ended, as far as goes into one batch.
+    /// Removes the contents of expired directories, up to the limit of one batch.
     private func clearExpiredDirectories() throws(StorageError) {
         var budget = V2Limits.removalsPerExpiryMax
         while let node = try tables.children(of: V2Limits.expiredDirectories, limit: 1).first {
@@ -163,7 +159,7 @@ extension V2Tree {
         }
     }
 
-    /// Where a node lies.
+    /// Returns a node's path; nil if it is inside an expired directory.
     private func path(of node: TreeNode) throws(StorageError) -> V2Path? {
         var names = [node.name]
         var directory = node.parent

@@ -1,28 +1,27 @@
-// V2JSON.swift: nodes and events as clients of API v2 read them.
-// Belongs here: the form: order of fields, what is left out, escapes. Never here: which nodes.
-// Source: etcd 3.5's answers, which Go's encoder writes.
+// V2JSON.swift: the JSON encoding of API v2 nodes and events.
+// Belongs here: field order, omitted fields, escaping. Never here: selecting nodes.
+// Source: etcd 3.5's responses, as written by Go's encoder.
 
 internal import Storage
 
-/// How long nodes live, to whoever asks at one moment.
+/// Converts expiries in tree time (see V2Expiry.swift) to the dates and TTLs that clients see.
 package struct V2Times: Sendable {
-    /// What is added to the tree's time to get the time since 1970, in nanoseconds.
+    /// Unix time minus tree time, in nanoseconds.
     let offset: Int64
-    /// The time since 1970.
+    /// The current Unix time in nanoseconds.
     let now: Int64
 
     package init(offset: Int64, now: Int64) {
         (self.offset, self.now) = (offset, now)
     }
 
-    /// Seconds that are left until a moment of the tree's time, counting the last one whole.
+    /// Returns the seconds until the tree time `expires`, rounded up.
     func secondsLeft(until expires: Int64) -> Int64 {
         let left = max(0, expires + offset - now)
         return left / 1_000_000_000 + (left % 1_000_000_000 > 0 ? 1 : 0)
     }
 }
 
-/// JSON under construction.
 struct V2JSON {
     private(set) var bytes: [UInt8] = []
 
@@ -33,13 +32,13 @@ struct V2JSON {
 
     mutating func append(_ part: [UInt8]) { bytes.append(contentsOf: part) }
 
-    /// Appends a number behind its name, which brings its comma and colon.
+    /// Appends a numeric field; `name` must include the leading comma, the quotes and the colon.
     mutating func append(_ name: String, _ number: Int64) {
         append(name)
         append(String(number))
     }
 
-    /// Appends a text with its quotes, escaped so that it can stand in a page of HTML.
+    /// Appends a quoted string with HTML-safe escaping, as Go does.
     mutating func append(text: [UInt8]) {
         bytes.append(UInt8(ascii: "\""))
         text.withUnsafeBufferPointer { text in
@@ -54,7 +53,6 @@ struct V2JSON {
         bytes.append(UInt8(ascii: "\""))
     }
 
-    /// The size of a text once it is escaped.
     static func escapedCount(_ text: [UInt8]) -> Int {
         text.withUnsafeBufferPointer { text in
             withUnsafeTemporaryAllocation(of: UInt8.self, capacity: escapedAtOnce) { buffer in
@@ -66,10 +64,10 @@ struct V2JSON {
     }
 
     private static let escapedAtOnce = 1024
-    /// No character, and no byte that is part of none, takes more.
+    /// The maximum output for one character or invalid byte.
     private static let escapeBytesMax = 6
 
-    /// Escapes as much of a text as there is room for, and returns how many bytes that took.
+    /// Consumes and escapes as much of `text` as fits in `buffer`; returns the number of bytes written.
     private static func escape(
         _ text: inout Slice<UnsafeBufferPointer<UInt8>>,
         into buffer: UnsafeMutableBufferPointer<UInt8>
@@ -105,7 +103,7 @@ struct V2JSON {
                 count += 1
             default:
                 length = characterLength(text[position...])
-                // Clients may send any bytes.
+                // Invalid UTF-8 becomes U+FFFD; clients may send any bytes.
                 if length == 0 { put("\\ufffd") }
                 let isLineEnd = length == 3 && byte == 0xe2 && text[position + 1] == 0x80
                 if isLineEnd, text[position + 2] == 0xa8 {
@@ -125,7 +123,7 @@ struct V2JSON {
 
     private static let digits: StaticString = "0123456789abcdef"
 
-    /// How many bytes the character has with which a text begins, if that is none of ASCII; 0 if it is none at all.
+    /// Returns the length of the multibyte UTF-8 sequence at the start of `text`; 0 if it is not valid.
     ///
     /// Source: RFC 3629, section 4.
     private static func characterLength(_ text: Slice<UnsafeBufferPointer<UInt8>>) -> Int {
@@ -145,7 +143,7 @@ struct V2JSON {
         }
     }
 
-    /// Appends a node, up to where its children would stand.
+    /// Opens a node's JSON object and appends the fields that precede its children.
     mutating func open(_ node: TreeNode, path: [UInt8], showsContent: Bool = true, _ times: V2Times)
     {
         var isFirst = true
@@ -175,14 +173,13 @@ struct V2JSON {
         if isFirst { append("{") }
     }
 
-    /// Ends a node.
+    /// Appends the fields that follow a node's children and closes its object.
     mutating func close(_ node: TreeNode) {
         if node.modifiedIndex != 0 { append(",\"modifiedIndex\":", node.modifiedIndex) }
         if node.createdIndex != 0 { append(",\"createdIndex\":", node.createdIndex) }
         append("}")
     }
 
-    /// Appends a node without children.
     mutating func append(
         _ node: TreeNode, path: [UInt8], showsContent: Bool = true, _ times: V2Times
     ) {
@@ -191,12 +188,11 @@ struct V2JSON {
     }
 }
 
-/// A moment as RFC 3339 writes it, with as many digits as it needs.
+/// A time formatted as RFC 3339 in UTC, without trailing zeros in the fraction.
 package struct UTCTime: CustomStringConvertible {
     private let seconds: Int64
     private let fraction: Int64
 
-    /// - Parameter nanoseconds: since 1970.
     package init(nanoseconds: Int64) {
         let second: Int64 = 1_000_000_000
         seconds = nanoseconds / second - (nanoseconds % second < 0 ? 1 : 0)
@@ -206,7 +202,7 @@ package struct UTCTime: CustomStringConvertible {
     package var description: String {
         let day = seconds / 86_400 - (seconds % 86_400 < 0 ? 1 : 0)
         let time = seconds - day * 86_400
-        // Years that begin in March end with the leap day; 400 of them have 146,097 days.
+        // Count years from March, so that the leap day comes last; a 400-year era has 146,097 days.
         let shifted = day + 719_468
         let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
         let dayOfEra = shifted - era * 146_097

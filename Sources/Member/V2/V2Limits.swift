@@ -1,33 +1,30 @@
-// V2Limits.swift: bounds of API v2.
-// Belongs here: the bounds with their reasons. Never here: what happens at them.
+// V2Limits.swift: the limits of API v2.
+// Belongs here: the limits and their reasons. Never here: enforcing them.
 
 package enum V2Limits {
-    /// Events that are kept for watches that begin in the past, as in etcd.
+    /// The number of events kept for watches that start at a past index, as in etcd.
     package static let eventsMax: Int64 = 1000
-    /// Bytes of them that are kept, but for the last, which is kept whatever its size: they count for the quota.
+    /// The total size of retained events, which count toward the quota; the newest event is kept whatever its size.
     static let eventBytesMax = 64 << 20
-    /// Names in a path: lists go down as deep.
+    /// The maximum number of path components, which bounds the recursion of listings.
     package static let depthMax = 512
-    /// Rows that are read in one go.
     static let rowsPerRead = 256
-    /// The greatest list; beyond, it is refused: it is built in one go while all else waits.
+    /// The maximum size of a listing, which is built in one step that blocks all other work.
     package static let responseBytesMax = 64 << 20
-    /// Nodes that one expiry removes; what is left of a directory that has ended goes in the next batches.
+    /// The maximum number of nodes removed from expired directories per batch.
     static let removalsPerExpiryMax = 1000
-    /// Keys whose time is over that go in one batch.
+    /// The maximum number of nodes that expire per batch.
     static let expiriesPerBatchMax = 500
-    /// Bytes of keys and their events after which an expiry leaves the rest to the next: all goes into one entry.
+    /// The bytes of values and events after which an expiry batch stops, because it must fit in one log entry.
     static let bytesPerExpiryMax = 1 << 20
-    /// How far behind the time that is written down may be while there are keys that end, in nanoseconds: they live so
-    /// much longer when another member leads.
+    /// The maximum lag of persisted tree time in nanoseconds; a leader change extends TTLs by up to this much.
     package static let timeLagMax: Int64 = 5_000_000_000
-    /// The latest end that a node may have, in nanoseconds since 1970, some decades before the last that can be told:
-    /// ends move on by the time without a leader.
+    /// The latest expiry in Unix nanoseconds, with decades of headroom because leaderless periods postpone expiries.
     package static let expiryMax = Int64.max - (1 << 60)
-    /// Where expired directories lie, until they are cleared: no path leads there.
+    /// The ID of the unreachable parent that holds expired directories until their contents are removed.
     static let expiredDirectories: Int64 = 0
-    /// The number of the first directory that is no root.
+    /// The first directory ID that is not reserved for a root.
     package static let firstDirectory: Int64 = 16
-    /// The index of a tree that nobody has changed: a new etcd of one member has made three changes by itself.
+    /// The index of an unmodified tree, matching a new single-node etcd, which makes three internal changes.
     static let firstIndex: Int64 = 3
 }

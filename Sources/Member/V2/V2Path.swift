@@ -1,20 +1,20 @@
-// V2Path.swift: where a key of API v2 lies: its path, taken apart.
-// Belongs here: what a path means. Never here: whether there is anything (V2Tree.swift).
+// V2Path.swift: the path of an API v2 node, split into components.
+// Belongs here: parsing and normalizing. Never here: looking up nodes (V2Tree.swift).
 
 /// A path in one of the trees; names are bytes, for clients need not send UTF-8.
 package struct V2Path: Hashable, Sendable {
-    /// The trees by the numbers of their roots, which the tables and other members know.
+    /// The two trees; the raw values are their root directory IDs, which are stored and sent to other members.
     package enum Root: Int64, Sendable {
-        /// What clients store.
+        /// Client data, under /v2/keys.
         case keys = 1
         /// Users and roles of API v2.
         case auth = 2
     }
 
     package let root: Root
-    /// The names from the root on.
+    /// The path components, starting below the root.
     package let names: [[UInt8]]
-    /// As clients see it: empty for the root.
+    /// The normalized path that clients see; empty for the root.
     package let text: [UInt8]
 
     package init(_ root: Root, names: [[UInt8]]) {
@@ -22,7 +22,7 @@ package struct V2Path: Hashable, Sendable {
         text = Self.text(names[...])
     }
 
-    /// Reads a path as the file system does: extra slashes mean nothing.
+    /// Parses a path like a file system does: ignores repeated slashes and resolves `.` and `..`.
     package init(_ root: Root = .keys, _ text: some Sequence<UInt8>) {
         let (slash, dot) = (UInt8(ascii: "/"), UInt8(ascii: "."))
         var names: [[UInt8]] = []
@@ -37,7 +37,7 @@ package struct V2Path: Hashable, Sendable {
         self.init(root, names: names)
     }
 
-    /// The text of the first names.
+    /// Returns the path of the first `count` components.
     func text(ofFirst count: Int) -> [UInt8] { Self.text(names.prefix(count)) }
 
     private static func text(_ names: ArraySlice<[UInt8]>) -> [UInt8] {
@@ -50,6 +50,6 @@ package struct V2Path: Hashable, Sendable {
         return text
     }
 
-    /// Whether a name is left out of lists, and what happens to it is told only to those who ask for it.
+    /// Whether a name is hidden, that is, omitted from listings and reported only to watches that name it.
     package static func isHidden(_ name: [UInt8]) -> Bool { name.first == UInt8(ascii: "_") }
 }

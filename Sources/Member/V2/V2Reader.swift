@@ -1,18 +1,17 @@
-// V2Reader.swift: questions about the tree of API v2, on any member.
-// Belongs here: finding a node, lists, the last events. Never here: changes (V2Tree.swift), which state is read.
+// V2Reader.swift: reads of the API v2 tree, on any member.
+// Belongs here: node lookup, listings, event history. Never here: writes (V2Tree.swift), choosing the state to read.
 
 internal import Etcd
 package import Storage
 
-/// Why a request comes to nothing: it is refused, or the store failed.
 package enum V2Failure: Error {
     case refused(V2Error)
-    /// It is about users or roles, or its client may not ask for it.
+    /// An error in a request about users or roles, or a denial of access.
     case account(V2AccountRefusal)
     case store(StorageError)
 }
 
-/// Runs a piece of Storage under the typed errors of API v2.
+/// Runs a storage operation and wraps its error in `V2Failure`.
 @inline(__always)
 func storingV2<Result>(
     _ body: () throws(StorageError) -> Result
@@ -24,7 +23,7 @@ func storingV2<Result>(
     }
 }
 
-/// Makes a refusal the answer.
+/// Runs `body` and converts a rejection into an error response; storage errors are rethrown.
 package func respondingV2(
     _ body: () throws(V2Failure) -> V2Response
 ) throws(StorageError) -> V2Response {
@@ -43,7 +42,6 @@ package func respondingV2(
 package struct V2Reader {
     let tables: TreeTables
 
-    /// The maximum size of a list.
     let listBytesMax: Int
 
     package init(_ tables: TreeTables, listBytesMax: Int = V2Limits.responseBytesMax) {
@@ -59,12 +57,12 @@ package struct V2Reader {
         return try tables.state().firstIndex
     }
 
-    /// How times are told at a moment, in nanoseconds since 1970.
+    /// Returns the tree time conversion at `now`, given in Unix nanoseconds.
     private func times(now: Int64) throws(StorageError) -> V2Times {
         V2Times(offset: try tables.exist() ? tables.state().offset : 0, now: now)
     }
 
-    /// The node of a path.
+    /// Returns the node at a path; throws `keyNotFound` or `notADirectory` as etcd does.
     package func node(at path: V2Path) throws(V2Failure) -> TreeNode {
         if let node = try storingV2({ () throws(StorageError) in try lookUp(at: path) }) {
             return node
@@ -88,16 +86,16 @@ package struct V2Reader {
         return node
     }
 
-    /// What lies at a path, by one question; nil if nothing does, or that takes more of them.
+    /// Looks up a node with a single query; nil if the node is missing, or the path is empty or too deep.
     private func lookUp(at path: V2Path) throws(StorageError) -> TreeNode? {
         guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else { return nil }
         return try tables.node(at: path.names, below: path.root.rawValue)
     }
 
-    /// The answer to a client that reads a key, by one question; nil if there is more to say, or to ask: of what is
-    /// missing, is a directory or has an end, or where requests are checked.
+    /// The single-query fast path for reading a key.
     ///
-    /// - Parameter isCurrent: asked about the state that is read.
+    /// - Parameter isCurrent: called during the query; returns whether the cached v3 auth state is up to date.
+    /// - Returns: nil if the general path is needed: the key is missing, is a directory or has a TTL, or auth is on.
     package func plainResponse(
         at path: V2Path, _ isCurrent: () -> Bool
     ) throws(StorageError) -> V2Response? {
@@ -117,20 +115,20 @@ package struct V2Reader {
         return V2Response(index: found.index, body: json.bytes, isCreated: false)
     }
 
-    /// A refusal at the current index.
+    /// Creates an error that carries the current index.
     func refusal(_ code: V2Error.Code, _ cause: [UInt8]) throws(V2Failure) -> V2Failure {
         .refused(
             V2Error(code, cause, at: try storingV2 { () throws(StorageError) in try index() }))
     }
 
-    /// The index, as the answer to a request that wants no more.
+    /// Returns a response with only the current index.
     package func indexResponse() throws(V2Failure) -> V2Response {
         V2Response(
             index: try storingV2 { () throws(StorageError) in try index() }, body: [],
             isCreated: false)
     }
 
-    /// The answer to a client that reads a path.
+    /// Returns the response to a GET of a path.
     ///
     /// - Parameter now: nanoseconds since 1970.
     package func response(
@@ -142,7 +140,7 @@ package struct V2Reader {
         return response
     }
 
-    /// What a client gets that reads a path: a key, or a directory with what lies in it.
+    /// Returns the JSON of a "get" event: a key, or a directory with its children.
     private func event(
         at path: V2Path, isRecursive: Bool, _ times: V2Times
     ) throws(V2Failure) -> [UInt8] {
@@ -160,7 +158,7 @@ package struct V2Reader {
         return json.bytes
     }
 
-    /// Appends the children that are no secret, by name; nothing if there are none.
+    /// Appends the non-hidden children in name order; appends nothing if there are none.
     private func appendChildren(
         of directory: Int64, path: [UInt8], depth: Int, to json: inout V2JSON, _ times: V2Times
     ) throws(V2Failure) {
@@ -189,14 +187,14 @@ package struct V2Reader {
                 }
             }
             guard let end = rows.last?.name else { break }
-            // Names that are hidden lie together: no list pays for them, but for the few behind this one.
+            // Hidden names are contiguous in sort order, so jump past them; only names above `skip` are still read.
             let skip: [UInt8] = [UInt8(ascii: "_"), 0xff, 0xff, 0xff, 0xff]
             last = V2Path.isHidden(end) && end.lexicographicallyPrecedes(skip) ? skip : end
         }
         if count > 0 { json.append("]") }
     }
 
-    /// The names in a directory that are no secret, in order.
+    /// Returns the non-hidden names in a directory, in order.
     func names(in directory: Int64) throws(StorageError) -> [String] {
         var names: [[UInt8]] = []
         var last: [UInt8] = []
@@ -211,9 +209,9 @@ package struct V2Reader {
         return names.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Calls `body` with each event that is kept, from an index on, until it returns false.
+    /// Calls `body` with each retained event from `index` on, until it returns false.
     ///
-    /// - Throws: `eventsCleared` if that index lies before all of them.
+    /// - Throws: `eventsCleared` if `index` precedes the retained history.
     package func forEachEvent(
         from index: Int64, _ body: (TreeEvent) -> Bool
     ) throws(V2Failure) {
@@ -221,7 +219,7 @@ package struct V2Reader {
         let cleared = try storingV2 { () throws(StorageError) in
             let first = try tables.firstEvent()
             let last = if let first { first.index - 1 } else { try tables.state().firstIndex }
-            // Where the tree began here, there was nothing before but the changes that etcd makes by itself.
+            // If the tree was created here, the only missing events are etcd's internal ones, which no client sees.
             return last == V2Limits.firstIndex
                 ? max(0, try self.index() - V2Limits.eventsMax) : last
         }
@@ -232,18 +230,18 @@ package struct V2Reader {
         try storingV2 { () throws(StorageError) in try tables.forEachEvent(from: index, body) }
     }
 
-    /// The time that was written down last, and when the first node ends by it; nil if none does.
+    /// Returns the persisted tree time and the earliest expiry; nil if no node has a TTL.
     package func firstExpiry() throws(StorageError) -> (written: Int64, end: Int64)? {
         guard try tables.exist() else { return nil }
         let written = try tables.state().time
-        // What lies in directories that have ended is due at once.
+        // The contents of expired directories are due for removal immediately.
         if try !tables.children(of: V2Limits.expiredDirectories, limit: 1).isEmpty {
             return (written, written)
         }
         return try tables.firstExpiring().map { (written, $0.expires) }
     }
 
-    /// How many nodes have ended because their time was over.
+    /// Returns the total number of nodes that have expired.
     package func expired() throws(StorageError) -> Int64 {
         try tables.exist() ? tables.state().expired : 0
     }

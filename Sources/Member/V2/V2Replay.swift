@@ -1,28 +1,28 @@
-// V2Replay.swift: carries out what another server's log has for API v2.
-// Belongs here: the times and indexes of that server. Never here: what a request does (V2Tree.swift), reading the log
+// V2Replay.swift: replays the API v2 requests in etcd's log during a migration.
+// Belongs here: reproducing etcd's times and indexes. Never here: request semantics (V2Tree.swift), reading the log
 // (Offline/Migration).
-// The tree's own time is the time since 1970 here, until a leader counts it.
+// During replay, tree time (see V2Expiry.swift) equals Unix time.
 
 internal import Etcd
 package import Storage
 
 extension V2Tree {
-    /// Makes the tables for a tree that comes from elsewhere.
+    /// Creates the tables for an imported tree.
     package func begin(with state: TreeState) throws(StorageError) {
         try tables.create(state)
         clock.begin(with: state)
     }
 
-    /// Carries out a request, or refuses it; returns how many bytes tell of it, 0 if it was refused.
+    /// Replays a request; returns the size of its response, or 0 if it was rejected or produced no event.
     ///
     /// - Parameters:
-    ///   - time: when that was, in nanoseconds since 1970.
-    ///   - expires: when the key or directory ends, in the same; 0 for never.
-    ///   - updatesDirectories: whether that server gave directories another time to live, as etcd did up to 3.4.
+    ///   - time: the time of the request, in Unix nanoseconds.
+    ///   - expires: the node's expiry in Unix nanoseconds; 0 for never.
+    ///   - updatesDirectories: whether the source server could update a directory's TTL, as etcd could up to 3.4.
     package func replay(
         _ command: V2Command, at time: Int64, expires: Int64, updatesDirectories: Bool
     ) throws(StorageError) -> Int {
-        // etcd takes an early end for none where it makes a node: a long time to live overflows there.
+        // When etcd creates a node, it treats an expiry before 2000 as none, because a very long TTL overflows.
         let makesNode = command.operation == .set || command.operation == .create
         let neverExpires = expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
         let change = V2Change(
@@ -51,7 +51,7 @@ extension V2Tree {
         }
     }
 
-    /// Gives a directory another time to live; its own index stays what it was, as in etcd.
+    /// Updates a directory's TTL; its modified index is unchanged, as in etcd.
     private func update(_ directory: TreeNode, _ change: V2Change) throws(V2Failure) {
         var node = directory
         node.expires = change.expires
@@ -64,7 +64,7 @@ extension V2Tree {
     /// 2000-01-01, in nanoseconds since 1970.
     private static let earliestExpiry: Int64 = 946_684_800_000_000_000
 
-    /// Counts the directory that etcd makes before its first user; here it is always there.
+    /// Consumes the index with which etcd creates the auth root before its first user; here that root always exists.
     private func makeAccounts(_ command: V2Command) throws(V2Failure) {
         try storingV2 { () throws(StorageError) in
             guard command.operation == .create,
@@ -74,7 +74,7 @@ extension V2Tree {
         }
     }
 
-    /// Whether an expiry has left something to the next one.
+    /// Whether an expire command hit its batch limit and left expired nodes behind.
     private func hasMoreToExpire(_ command: V2Command, by time: Int64) throws(V2Failure) -> Bool {
         guard command.action == .expire else { return false }
         return try storingV2 { () throws(StorageError) in
@@ -82,14 +82,14 @@ extension V2Tree {
         }
     }
 
-    /// Counts a change of what no client sees: its index is used up.
+    /// Consumes an index for a change that is invisible to clients.
     package func skipIndex() throws(StorageError) {
         let index = if let lastIndex { lastIndex + 1 } else { try reader.index() + 1 }
         lastIndex = index
         try keep(TreeEvent(index: index, path: [], isRefresh: true, body: []))
     }
 
-    /// Writes down the time from which leaders count on.
+    /// Finishes the replay by persisting the tree time from which leaders continue.
     package func end(at time: Int64) throws(StorageError) {
         var state = try tables.state()
         state.time = time

@@ -1,41 +1,39 @@
-// V2Token.swift: a token of the discovery service: where it lies, and what it opens to whoever knows it.
-// Belongs here: the rule, by which a leader and the member that was asked decide. Never here: HTTP, numbers and times
+// V2Token.swift: discovery tokens: their location in the tree and the access that they grant.
+// Belongs here: the access rule, used by the leader and the receiving member. Never here: HTTP, limits and timeouts
 // (Server/HTTP/DiscoveryEndpoints.swift).
-// Founders can't log in: all that they have is a URL. So where users are checked, the token is what they prove.
+// Initial members have only a discovery URL and cannot log in, so with auth enabled the token is their credential.
 
 internal import Etcd
 
-/// The name of a directory that nobody can guess; initial members register in it.
+/// The unguessable name of a directory in which initial members register.
 package struct V2Token: Hashable, Sendable {
     private let name: [UInt8]
 
     private static let digitCount = 32
-    /// Of the id of a member.
     private static let idDigitsMax = 16
 
-    /// Where all tokens lie.
+    /// The parent directory of all tokens.
     package static let registry = V2Path(
         .keys, names: [Array("_etcd".utf8), Array("registry".utf8)])
 
-    /// Nil for a text that is no token.
+    /// Parses a token; nil unless the text is 32 lowercase hex digits.
     package init?(_ text: some Sequence<UInt8>) {
         name = Array(text)
         guard name.count == Self.digitCount, Self.areDigits(name) else { return nil }
     }
 
-    /// A new one, of bytes that nobody can guess.
+    /// Creates a token from `byteCount` cryptographically random bytes.
     package init(bytes: some Sequence<UInt8>) {
         let digits = Array("0123456789abcdef".utf8)
         name = bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
         precondition(name.count == Self.digitCount, "a token of \(name.count) digits")
     }
 
-    /// How many make a token.
     package static let byteCount = digitCount / 2
 
     package var text: String { String(decoding: name, as: UTF8.self) }
 
-    /// The directory with that name.
+    /// The token's directory.
     package var path: V2Path {
         V2Path(.keys, names: Self.registry.names + [name])
     }
@@ -47,12 +45,12 @@ package struct V2Token: Hashable, Sendable {
         }
     }
 
-    /// Whether a text is the id of a member.
+    /// Whether `id` has the form of a member ID.
     package static func isMember(_ id: [UInt8]) -> Bool {
         (1...idDigitsMax).contains(id.count) && areDigits(id)
     }
 
-    /// Whether it is all that a reader needs.
+    /// Whether the token satisfies a requirement, which is true only for reads within the token's directory.
     package func grants(_ need: V2AccessRequirement) -> Bool {
         guard case .keys(let path, let isWriting, _) = need, !isWriting else { return false }
         return V2Path(.keys, path).names.starts(with: self.path.names)
@@ -60,7 +58,7 @@ package struct V2Token: Hashable, Sendable {
 }
 
 extension V2Command {
-    /// Whether it adds a member for somebody who knows the token: that needs no user.
+    /// Whether the command registers a member under a discovery token, which requires no login.
     var isRegistration: Bool {
         let names = V2Path(root, path.array).names
         guard hasDiscoveryToken, root == .keys, action == .put, operation == .create, !isDirectory,

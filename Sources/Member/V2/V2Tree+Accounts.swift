@@ -1,12 +1,12 @@
-// V2Tree+Accounts.swift: changes of users and roles of API v2, on the tip of a leader.
-// Belongs here: what each request checks and writes. Never here: forms (Services/V2), who may ask (V2Users.swift).
-// Source: etcd 3.5's answers. Nothing is written before the last check.
+// V2Tree+Accounts.swift: changes to API v2 users and roles, executed on the leader's tip.
+// Belongs here: validation and writes. Never here: form parsing (Services/V2), authorization (V2Users.swift).
+// Source: etcd 3.5's responses. Nothing is written until all checks have passed.
 
 internal import Etcd
 internal import Storage
 
 extension V2Tree {
-    /// Carries out a change of users, roles, or whether requests are checked.
+    /// Changes a user or a role, or enables or disables auth.
     func change(
         _ account: V2Account, _ command: V2Command, now: Tick
     ) throws(V2Failure) -> V2Response {
@@ -33,7 +33,7 @@ extension V2Tree {
         }
     }
 
-    // MARK: whether requests are checked
+    // MARK: enabling auth
 
     private func setAuthEnabled(_ isOn: Bool, now: Tick) throws(V2Failure) -> V2Response {
         guard try reader.checksUsers() != isOn else {
@@ -56,7 +56,7 @@ extension V2Tree {
 
     private func put(_ requested: V2User, now: Tick) throws(V2Failure) -> V2Response {
         let former = try reader.user(requested.name)
-        // With roles it is meant to be new.
+        // A request that lists roles is a create, even if the user exists.
         guard requested.isUpdate || former != nil && (requested.roles ?? []).isEmpty else {
             return try create(requested, exists: former != nil, now: now)
         }
@@ -159,7 +159,7 @@ extension V2Tree {
 
     // MARK: the tree
 
-    /// Stores a text in the tree of accounts, whose directories the first change makes; the answer shows nothing of it.
+    /// Stores JSON in the auth tree, creating its top-level nodes on first use; the response has an empty body.
     private func write(
         _ account: V2Account, _ text: [UInt8], isNew: Bool, now: Tick
     ) throws(V2Failure) -> V2Response {
@@ -167,7 +167,7 @@ extension V2Tree {
             do throws(V2Failure) {
                 _ = try reader.node(at: account.path)
             } catch .refused(let error) where error.code == .keyNotFound {
-                // To etcd the directory that these lie in is the first one to be made.
+                // etcd first creates the parent of these nodes, which consumes an index.
                 if account == .users {
                     try storingV2 { () throws(StorageError) in try skipIndex() }
                 }
@@ -196,7 +196,7 @@ extension V2Response {
         return response
     }
 
-    /// The same with a user to show, but for its password.
+    /// Returns this response with the user, minus its password, as the body.
     fileprivate func showing(_ user: V2User) -> V2Response {
         var (response, shown) = (self, user)
         shown.password = ""

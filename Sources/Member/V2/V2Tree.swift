@@ -1,22 +1,22 @@
-// V2Tree.swift: carries out the changes of API v2, on the tip of a leader.
-// Belongs here: what each request checks and writes. Never here: forms, headers (Server/HTTP), the log.
-// Source: etcd 3.5's answers to the same requests; Documentation/V2.md. Nothing is written before the last check.
+// V2Tree.swift: executes API v2 writes on the leader's tip.
+// Belongs here: validation and writes. Never here: forms, headers (Server/HTTP), the log.
+// Source: etcd 3.5's responses; Documentation/V2.md. Nothing is written until all checks have passed.
 
 internal import Etcd
 package import Storage
 
-/// The tree of API v2 as a leader changes it; confined to the replica loop.
+/// The leader's writable API v2 tree; confined to the replica loop.
 package final class V2Tree {
     let tables: TreeTables
     let reader: V2Reader
-    /// The most nodes that one deletion may remove.
+    /// The maximum number of nodes that one delete may remove.
     var removalsMax: Int
-    /// The index of the last change; nil until it was read.
+    /// The cached index of the last change; nil until loaded.
     var lastIndex: Int64?
-    /// Bytes of the events that are kept, and the first of them; nil until they were looked for.
+    /// The cached total size of the retained events, and the oldest event; nil until loaded.
     private var eventBytes: Int?
     private var firstEvent: (index: Int64, byteCount: Int)?
-    /// Whether requests are checked, by the users of API v2; nil until that was read.
+    /// Whether v2 auth is enabled, cached; nil until loaded.
     private var checksUsers: Bool?
     var clock = V2Clock()
     /// Called for each node that is written or removed.
@@ -31,9 +31,7 @@ package final class V2Tree {
         self.noteChange = noteChange
     }
 
-    /// Carries out a command, or tells why it is refused; then nothing was written.
-    ///
-    /// - Parameter now: by the leader's clock.
+    /// Executes a command at the leader's tick `now`; a rejected command changes no node and gets an error response.
     package func run(_ command: V2Command, now: Tick) throws(StorageError) -> V2Response {
         if try !tables.exist() {
             guard command.action == .put || command.action == .post else {
@@ -46,7 +44,7 @@ package final class V2Tree {
         return try respond(to: command, now: now)
     }
 
-    /// Why its client may not have a command carried out, by the users of API v2; nil if it may.
+    /// Returns the error response if v2 auth denies the command; nil if it is allowed.
     func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
         let response = try respondingV2 { () throws(V2Failure) in
             let checks = if let checksUsers { checksUsers } else { try reader.checksUsers() }
@@ -57,9 +55,8 @@ package final class V2Tree {
         return response == .empty ? nil : response
     }
 
-    /// Whether requests are checked against the users of API v2.
     func isAuthEnabled() throws(StorageError) -> Bool {
-        // Only then is an anonymous caller refused the role "root".
+        // An anonymous caller is denied the root role exactly when auth is enabled.
         let response = try respondingV2 { () throws(V2Failure) in
             try reader.check(.root, nil)
             return .empty
@@ -67,7 +64,7 @@ package final class V2Tree {
         return response != .empty
     }
 
-    /// Refuses a command whose directory is as full as the command allows.
+    /// Rejects a command whose parent directory already has `entriesMax` entries.
     private func checkEntries(for command: V2Command) throws(V2Failure) {
         let names = V2Path(command.root, command.path.array).names
         let directory: TreeNode
@@ -104,7 +101,7 @@ package final class V2Tree {
                 expires: clock.expiry(after: command.timeToLive, now)))
     }
 
-    /// Carries out a command whose times are known.
+    /// Executes a command whose times are already resolved.
     func execute(_ command: V2Command, _ change: V2Change) throws(V2Failure) -> V2Response {
         guard change.path.names.count < V2Limits.depthMax else {
             throw try reader.refusal(
@@ -132,7 +129,7 @@ package final class V2Tree {
         return found
     }
 
-    /// Writes down what happened, for watches, and makes it the answer.
+    /// Records the change's event for watches and returns it as the response.
     func conclude(
         _ change: V2Change, _ operation: V2Command.Operation, _ node: TreeNode, path: [UInt8],
         former: TreeNode?, isRemoval: Bool = false
@@ -165,7 +162,7 @@ package final class V2Tree {
             isCreated: operation == .create || operation == .set && former == nil)
     }
 
-    /// Writes down an event, and forgets the oldest where they are too many or too large.
+    /// Stores an event, and evicts the oldest events that exceed the count or size limit.
     func keep(_ event: TreeEvent) throws(StorageError) {
         var bytes = if let eventBytes { eventBytes } else { try tables.eventBytes() }
         try tables.add(event)
@@ -200,7 +197,7 @@ package final class V2Tree {
     private func create(_ change: V2Change, inOrder: Bool) throws(V2Failure) -> V2Response {
         var path = change.path
         if inOrder {
-            // Names of one length sort by their number.
+            // Zero-padding makes the names sort numerically.
             let digits = String(try index() + 1)
             let name = String(repeating: "0", count: max(0, 20 - digits.utf8.count)) + digits
             path = V2Path(path.root, names: path.names + [Array(name.utf8)])
@@ -215,9 +212,9 @@ package final class V2Tree {
         }
     }
 
-    /// Puts a new node in its place, with the directories on the way; no key may be in the way of them.
+    /// Inserts a node and creates missing parent directories; no ancestor may be a key.
     ///
-    /// - Parameter former: what is there now.
+    /// - Parameter former: the node being replaced, if any.
     private func insertNode(
         _ path: V2Path, _ value: [UInt8], _ change: V2Change, former: TreeNode? = nil
     ) throws(V2Failure) -> TreeNode {
@@ -256,9 +253,9 @@ package final class V2Tree {
         }
     }
 
-    /// Changes a key, or the time that a directory has.
+    /// Updates a key, or a directory's TTL.
     ///
-    /// etcd 3.5 fails on directories, against its own documentation; up to 3.4 it did this.
+    /// etcd 3.5 rejects directories, contrary to its documentation; this follows etcd 3.4.
     private func update(_ change: V2Change) throws(V2Failure) -> V2Response {
         try refuseRoot(change.path)
         let former = try reader.node(at: change.path)
@@ -284,7 +281,7 @@ package final class V2Tree {
         return try conclude(change, operation, node, path: change.path.text, former: former)
     }
 
-    /// The key of a path, if it is as the client wants it.
+    /// Returns the key at the change's path; throws `compareFailed` unless it meets the conditions.
     private func matchingKey(_ change: V2Change) throws(V2Failure) -> TreeNode {
         let node = try reader.node(at: change.path)
         guard !node.isDirectory else { throw try reader.refusal(.notAFile, change.path.text) }
@@ -323,7 +320,7 @@ package final class V2Tree {
         try remove(try matchingKey(change), change, .compareAndDelete)
     }
 
-    /// Refuses to remove more at once than goes into one entry of the log.
+    /// Rejects a delete that would remove more nodes than fit in one log entry.
     private func refuseTooMany(below directory: Int64) throws(V2Failure) {
         var left = [directory]
         var count = 0
@@ -356,9 +353,9 @@ package final class V2Tree {
             change, operation, node, path: change.path.text, former: former, isRemoval: true)
     }
 
-    /// Removes what lies in a directory, as far as the budget goes; true if nothing is left.
+    /// Removes up to `budget` nodes below a directory; returns true if the directory is then empty.
     func empty(_ directory: Int64, budget: inout Int) throws(StorageError) -> Bool {
-        // The directories on the way down, each with its own place in the one before.
+        // The stack of directories being emptied, each with its node in the parent (nil for the top one).
         var open: [(number: Int64, node: TreeNode?)] = [(directory, nil)]
         while let last = open.last {
             guard budget > 0 else { return false }

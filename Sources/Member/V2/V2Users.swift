@@ -1,20 +1,18 @@
-// V2Users.swift: what the users of API v2 may do, and what clients read of them.
-// Belongs here: the rules of access. Never here: changes (V2Tree+Accounts.swift), passwords (Services/V2), v3's users.
-// Source: etcd 3.5 with --enable-v2. Everything is read from the state that a request meets, at a few rows each.
+// V2Users.swift: API v2 authorization, and reads of users and roles.
+// Belongs here: access rules. Never here: changes (V2Tree+Accounts.swift), passwords (Services/V2), v3's users.
+// Source: etcd 3.5 with --enable-v2. Nothing is cached: each request reads a few rows from the state it runs on.
 
 internal import Etcd
 internal import Storage
 
-/// What a request needs of its client.
+/// The permission that a request requires.
 package enum V2AccessRequirement: Hashable, Sendable {
-    /// The role "root".
     case root
-    /// Keys below /v2/keys.
+    /// Access to keys below /v2/keys.
     ///
-    /// - path: as it was asked for: to permissions `/a` and `/a/` differ.
+    /// - path: includes any trailing slash, because permissions distinguish `/a` from `/a/`.
     case keys(path: [UInt8], isWriting: Bool, isRecursive: Bool)
 
-    /// What a change needs.
     package init(of command: V2Command) {
         guard command.account == nil else {
             self = .root
@@ -25,7 +23,6 @@ package enum V2AccessRequirement: Hashable, Sendable {
             isWriting: true, isRecursive: command.isRecursive)
     }
 
-    /// What a request for keys needs.
     package init(_ path: V2Path, endsWithSlash: Bool, isWriting: Bool, isRecursive: Bool) {
         self = .keys(
             path: endsWithSlash ? path.text + [UInt8(ascii: "/")] : path.text, isWriting: isWriting,
@@ -34,9 +31,9 @@ package enum V2AccessRequirement: Hashable, Sendable {
 }
 
 extension V2Reader {
-    /// Whether requests are checked.
+    /// Whether v2 auth is enabled.
     package func checksUsers() throws(V2Failure) -> Bool {
-        // Every request asks: one row, and nothing made for it.
+        // Runs on every request, so it reads a single row and builds no path.
         try storingV2 { () throws(StorageError) in
             guard try tables.exist() else { return false }
             let location = Self.authFlagLocation
@@ -44,15 +41,15 @@ extension V2Reader {
         }
     }
 
-    /// Where it is written down, and what stands there then.
+    /// The node that stores the auth flag; it holds `enabledValue` while auth is on.
     static let authFlagLocation = (
         parent: V2Path.Root.auth.rawValue, name: V2Account.authEnabled.path.names[0]
     )
     static let enabledValue = Array("true".utf8)
 
-    /// Refuses whoever may not have what it needs, if requests are checked.
+    /// Throws if auth is enabled and the client lacks the required permission.
     ///
-    /// - Parameter login: nil for whoever has not said to be anybody.
+    /// - Parameter login: nil for an anonymous client.
     package func check(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure) {
         guard try !allows(requirement, login) else { return }
         throw requirement == .root ? .account(.credentials) : .refused(.credentials)
@@ -64,10 +61,10 @@ extension V2Reader {
             guard case .keys(let path, let isWriting, _) = requirement,
                 let guest = try role(V2Role.guest)
             else { return false }
-            // Also with all that lies below, as in etcd.
+            // As in etcd, a guest's recursive request is checked like a non-recursive one.
             return guest.allows(path, isWriting: isWriting, isRecursive: false)
         }
-        // It may be gone by now, or have another password.
+        // The user may have been deleted, or the password changed, since authentication.
         guard let user = try user(String(decoding: login.name.array, as: UTF8.self)),
             login.hash.isEmpty || login.hash.array.elementsEqual(user.password.utf8)
         else { return false }
@@ -98,7 +95,7 @@ extension V2Reader {
         }
     }
 
-    /// A user; nil if there is none that can be read.
+    /// Returns a user; nil if it is missing or its JSON is invalid.
     func user(_ name: String) throws(V2Failure) -> V2User? {
         guard let text = try text(of: .user(name)) else { return nil }
         do throws(JSONError) {
@@ -112,7 +109,7 @@ extension V2Reader {
         }
     }
 
-    /// A role; nil if there is none that can be read.
+    /// Returns a role; nil if it is missing or its JSON is invalid.
     func role(_ name: String) throws(V2Failure) -> V2Role? {
         if name == V2User.root { return V2Role(name: name, .everything) }
         guard let text = try text(of: .role(name)) else { return nil }
@@ -133,9 +130,9 @@ extension V2Reader {
         return try storingV2 { () throws(StorageError) in try names(in: directory) }
     }
 
-    // MARK: answers
+    // MARK: responses
 
-    /// What a client gets that asks about users, roles or whether requests are checked.
+    /// Returns the response to a GET under /v2/auth.
     package func response(about account: V2Account) throws(V2Failure) -> V2Response {
         var json: [UInt8]
         switch account {
@@ -182,7 +179,7 @@ extension V2Reader {
             V2AccountRefusal(500, "the list is too large: read users and roles one by one"))
     }
 
-    /// A user with what its roles are.
+    /// Returns a user's JSON with its roles expanded; a missing role is an error only if `needsRoles` is set.
     private func shown(
         _ user: V2User, needsRoles: Bool, _ shown: inout ShownRoles
     ) throws(V2Failure) -> [UInt8] {
@@ -199,7 +196,7 @@ extension V2Reader {
         json.append("{\"user\":")
         json.append(text: Array(user.name.utf8))
         guard !roles.isEmpty else { return json.bytes + [UInt8(ascii: "}")] }
-        // Without the brace that an object of its own begins with.
+        // Drop the opening brace to merge "roles" into the user's object.
         return json.bytes + [UInt8(ascii: ",")] + Self.object("roles", roles).dropFirst()
     }
 
@@ -209,13 +206,13 @@ extension V2Reader {
     }
 }
 
-/// The roles of one answer: many users may have the same, and each is read once.
+/// Caches role JSON for one response, because many users may share a role.
 private struct ShownRoles {
-    /// By name; empty where there is none that can be read.
+    /// Role JSON by name; empty if the role is missing or invalid.
     private var found: [[UInt8]: [UInt8]] = [:]
     private var byteCount = 0
 
-    /// A role as it is shown once more.
+    /// Returns a role's JSON, counting every use toward the response size limit.
     mutating func json(of name: String, _ reader: V2Reader) throws(V2Failure) -> [UInt8] {
         let key = Array(name.utf8)
         let json = if let known = found[key] { known } else { try reader.role(name)?.json ?? [] }
@@ -237,7 +234,7 @@ extension V2AccountRefusal {
 }
 
 extension V2Role {
-    /// Whether one of its patterns covers a path, or all that begins with it.
+    /// Whether one of the role's patterns covers the path and, for a recursive request, everything below it.
     fileprivate func allows(_ path: [UInt8], isWriting: Bool, isRecursive: Bool) -> Bool {
         let patterns = (isWriting ? permissions.write : permissions.read) ?? []
         return patterns.contains { pattern in

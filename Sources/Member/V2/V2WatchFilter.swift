@@ -1,11 +1,10 @@
-// V2WatchFilter.swift: which events a watch of API v2 is told.
-// Belongs here: the rule. Never here: waiting (Services/V2).
-// Source: etcd 3.5. What is hidden is told to those who wait for it by name; a watch that begins in the past hears of
-// hidden keys below its path too, as there.
+// V2WatchFilter.swift: which events an API v2 watch receives.
+// Belongs here: the matching rule. Never here: waiting for events (Services/V2).
+// Source: etcd 3.5. Events of hidden keys go only to watches that name them. As in etcd, past events are an exception:
+// a recursive watch from a past index also receives those of hidden keys below its path.
 
 package import Storage
 
-/// What a watch waits for.
 package struct V2WatchFilter: Hashable, Sendable {
     package let path: [UInt8]
     let isRecursive: Bool
@@ -15,13 +14,13 @@ package struct V2WatchFilter: Hashable, Sendable {
         self.isRecursive = isRecursive
     }
 
-    /// Whether it is told an event.
+    /// Whether the watch receives an event.
     ///
-    /// - Parameter isPast: whether the event was there before the watch.
+    /// - Parameter isPast: whether the event happened before the watch started.
     package func includes(_ event: TreeEvent, isPast: Bool) -> Bool {
         guard !event.isRefresh else { return false }
         if event.path == path { return true }
-        // Whoever waits for something that went with its directory has to know.
+        // Removing a directory also notifies the watches on its descendants.
         if event.removesDirectory, Self.isDescendant(path, in: event.path) { return true }
         guard isRecursive, Self.isDescendant(event.path, in: path) else { return false }
         return isPast || !Self.hasHiddenName(event.path[path.count...])

@@ -1,7 +1,6 @@
 // ArchiveCatalog+Points.swift: resolves a revision, a time or "the newest" to one state of an archive.
-// Belongs here: the search, and refusing a result that may not be what was asked for. Never here: choosing a timeline
-// (+Timelines), replay (ArchiveRebuild.swift).
-// Every command that reads an archive resolves its point here.
+// Belongs here: the search, and rejecting uncertain results. Never here: choosing a timeline
+// (ArchiveCatalog+Timelines.swift), replay (ArchiveRebuild.swift). All archive commands resolve their point here.
 
 package import Etcd
 package import Member
@@ -11,12 +10,12 @@ internal import Storage
 package struct ArchiveTarget {
     package let chain: ArchiveChain
     package let revision: Int64
-    /// Changes without a revision, such as those of users, count if they were committed before this second.
+    /// Changes without a revision, such as user changes, are included if committed before this Unix time.
     let second: Int64?
-    /// What the user should know of the choice.
+    /// Warnings for the operator about the chosen state.
     package var warnings: [String] = []
 
-    /// Its fields in a JSON document.
+    /// The target's fields for JSON output.
     package var fields: [(String, JSON)] {
         [
             ("timeline", JSON(chain.name.timeline.idText)), ("chain", JSON(chain.name.text)),
@@ -28,12 +27,12 @@ package struct ArchiveTarget {
 extension ArchiveCatalog {
     private typealias Candidate = (chain: ArchiveChain, revisionMax: Int64)
 
-    /// Finds a point.
+    /// Resolves a revision or a time to a chain and a revision.
     ///
     /// - Parameters:
     ///   - point: nil for the newest state.
-    ///   - named: nil for the newest timeline, and for a point that it lacks, any that is related to it.
-    ///   - latest: a revision that the store had not passed at the time of the point, if that is known.
+    ///   - named: the timeline to search; nil searches the newest timeline, then its related timelines.
+    ///   - latest: an upper bound on the store's revision at the time of `point`, if known.
     package func resolve(
         _ point: HistoryPoint?, on named: UInt64?, notAfter latest: Int64? = nil
     ) throws(CommandError) -> ArchiveTarget {
@@ -99,7 +98,7 @@ extension ArchiveCatalog {
         notAfter latest: Int64?
     ) throws(CommandError) -> ArchiveTarget {
         let timeline = candidates[0].name.timeline
-        // From then on, whatever another timeline has was written beside the cluster.
+        // After this timeline started, changes on other timelines were not made by this cluster.
         let start = ownChains(of: timeline).last?.bases[0].since ?? .max
         for (position, chain) in candidates.enumerated() {
             guard let point, let end = chain.end,
@@ -108,7 +107,7 @@ extension ArchiveCatalog {
             else {
                 continue
             }
-            // Nothing is known of the time after a chain that another has replaced.
+            // A superseded chain cannot resolve times after its end.
             guard position == 0 || !moment.isAfterEnd else { continue }
             let limit = ownRevision(of: chain, on: timeline)
             guard moment.lookup.revisions.upperBound < limit ?? .max else { continue }
@@ -138,12 +137,12 @@ extension ArchiveCatalog {
         throw outOfRangeError(CivilTime.text(second), candidates)
     }
 
-    /// The last revision of a chain that is not another writer's, as a timeline sees it; nil for all.
+    /// The last revision of a chain before another writer's changes, as seen from a timeline; nil if there are none.
     private func ownRevision(of chain: ArchiveChain, on timeline: UInt64) -> Int64? {
         chains(of: timeline).map(\.chain).ownRevision(of: chain)
     }
 
-    /// The last revision of a chain that a timeline's present history may share; nil for all.
+    /// The last revision that a chain may share with a timeline's current history; nil if it may share all.
     package func lastSharedRevision(of chain: ArchiveChain, on timeline: UInt64) -> Int64? {
         if let own = ownRevision(of: chain, on: timeline) { return own }
         let successors = ownChains(of: chain.name.timeline).filter {
@@ -155,9 +154,9 @@ extension ArchiveCatalog {
         }.min()
     }
 
-    /// Looks a time up in one chain, whose labels the jumps of later chains put in doubt too.
+    /// Looks up a time in one chain; clock jumps recorded in later chains also make its timestamps uncertain.
     ///
-    /// - Parameter now: the reader's clock, which is a witness too.
+    /// - Parameter now: this machine's time; a chain that ends after it is evidence of a clock jump.
     package func lookUp(_ second: Int64, in chain: ArchiveChain, now: Int64? = nil)
         throws(CommandError)
         -> ArchiveChain.TimeLookupResult?
@@ -183,9 +182,9 @@ extension ArchiveCatalog {
             }
     }
 
-    /// Refuses the end of a chain if the place has later changes.
+    /// Throws if the backup location has changes later than the end of `chain`.
     ///
-    /// - Parameter isAnyTimeline: whether those of other timelines count.
+    /// - Parameter isAnyTimeline: whether changes on other timelines count too.
     private func checkNothingNewer(than chain: ArchiveChain, isAnyTimeline: Bool)
         throws(CommandError)
     {
@@ -215,13 +214,13 @@ extension ArchiveCatalog {
                 + "revision \(backup.revision): \(advice). \(remedy)")
     }
 
-    /// The newest scheduled backup that has changes after a chain's end, which no other chain has either.
+    /// The newest scheduled backup with changes that come after the end of `chain` and are in no other chain.
     package func scheduledBackup(newerThan chain: ArchiveChain, isAnyTimeline: Bool)
         -> ScheduledBackup?
     {
         scheduled.last { backup in
             let isArchived = chains.contains { other in
-                // After a rollback, a number is only an earlier chain's if the backup is earlier too.
+                // A rollback reuses revisions, so a superseded chain covers only backups made before `chain` began.
                 other.name.timeline == backup.timeline ?? chain.name.timeline
                     && other.end?.revision ?? 0 >= backup.revision
                     && (other.name.timeline != chain.name.timeline || !chain.supersedes(other)
@@ -233,14 +232,14 @@ extension ArchiveCatalog {
             else {
                 return false
             }
-            // A cluster that made backups while this one ran, and was not restored from it, only shares the place.
+            // Ignore an unrelated cluster that made backups to the same location while this cluster was running.
             let first = scheduled.first { $0.timeline == backup.timeline } ?? backup
             return first.second > chain.latestSecond
                 || backup.parent().map(timelines.contains) ?? true
         }
     }
 
-    /// Says if a state is not part of the newest history, or if that history has replaced later revisions.
+    /// Warns if the target is not in the newest history, or if another history has the same revision.
     private func warnings(of target: ArchiveTarget, in lineage: [Candidate]) -> [String] {
         let (timeline, revision) = (lineage[0].chain.name.timeline, target.revision)
         guard
@@ -271,9 +270,9 @@ extension ArchiveCatalog {
         }
     }
 
-    /// Says which changes of its ancestors a timeline lacks.
+    /// Warns about changes on ancestor timelines that a timeline lacks.
     ///
-    /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
+    /// An idle cluster writes nothing, so the archive cannot distinguish a test restore from the cluster's successor.
     private func omissionWarnings(of timeline: UInt64) -> [String] {
         chains.lineage(of: timeline).dropFirst().compactMap { id, revision in
             let last = ownChains(of: id).first?.end?.revision ?? 0
@@ -284,7 +283,7 @@ extension ArchiveCatalog {
         }
     }
 
-    /// Says if the place has an unrelated timeline with more revisions: the newest may have started empty by mistake.
+    /// Warns if an unrelated timeline has more revisions: the newest timeline may have started empty by accident.
     private func unrelatedWarnings(for target: ArchiveTarget) -> [String] {
         timelines.compactMap { other in
             guard !chains.areRelated(other, target.chain.name.timeline),

@@ -1,5 +1,5 @@
-// ArchiveCatalog+Timelines.swift: the tree of timelines, and which of them a command means.
-// Belongs here: that choice, and refusing it where the archive leaves a doubt. Never here: finding a point (+Points),
+// ArchiveCatalog+Timelines.swift: the tree of timelines, and which timeline a command uses.
+// Belongs here: that choice, and failing if it is ambiguous. Never here: finding a point (ArchiveCatalog+Points.swift),
 // the order of two chains (Member/Archive/ChainOrder.swift).
 
 internal import Etcd
@@ -12,9 +12,9 @@ extension ArchiveCatalog {
         return chains.map(\.name.timeline).filter { seen.insert($0).inserted }
     }
 
-    /// The value of `--timeline`; nil if it is empty.
+    /// Resolves the value of `--timeline`; nil if it is empty.
     ///
-    /// If it names a chain, the other chains of its timeline are left out, except those that it replaced.
+    /// Naming a chain removes its timeline's other chains from the catalog, except those that the chain superseded.
     package mutating func timeline(named text: String) throws(CommandError) -> UInt64? {
         guard !text.isEmpty else { return nil }
         if let chain = chains.first(where: { [$0.name.text, $0.name.path].contains(text) }) {
@@ -32,7 +32,7 @@ extension ArchiveCatalog {
 
     /// The timeline that began after all others had ended.
     ///
-    /// - Throws: if there is none, or if it may be a cluster that was bootstrapped empty by mistake.
+    /// - Throws: if there is none, or if it may belong to a cluster that was accidentally bootstrapped empty.
     package func newestTimeline() throws(CommandError) -> UInt64 {
         let heads = chains.heads.map(\.name.timeline)
         guard let newest = heads.first else {
@@ -61,7 +61,7 @@ extension ArchiveCatalog {
         }
     }
 
-    /// Refuses a chain if another of its timeline was written at the same time, and neither has been replaced.
+    /// Throws if another chain of the same timeline was written concurrently and neither has been superseded.
     package func checkConcurrentChains(of chain: ArchiveChain) throws(CommandError) {
         let own = ownChains(of: chain.name.timeline)
         let names = own.conflictingChains(of: chain).map(\.name.text)
@@ -73,7 +73,7 @@ extension ArchiveCatalog {
                 + "\"martlet backup now\" on the right cluster")
     }
 
-    /// Whether a later chain starts before this one's end, which takes a rollback.
+    /// Whether a later chain starts below this chain's last revision, which implies a rollback.
     func isDiscarded(_ chain: ArchiveChain) -> Bool {
         chains.contains {
             $0.name.timeline == chain.name.timeline && $0.supersedes(chain)

@@ -1,22 +1,22 @@
-// ArchiveCatalog.swift: what a backup directory or bucket holds.
-// Belongs here: the listing. Never here: choosing a timeline (+Timelines) or a point (+Points), replay
+// ArchiveCatalog.swift: the contents of a backup directory or bucket.
+// Belongs here: the listing. Never here: choosing a timeline or a point (the extensions), replay
 // (ArchiveRebuild.swift).
 
 internal import Etcd
 package import Member
 internal import Storage
 
-/// Runs a piece of the archive for a command.
+/// Runs an archive operation and converts its error to an `CommandError`.
 package func withArchiveErrors<Result>(
     _ body: () throws(ArchiveError) -> Result
 ) throws(CommandError) -> Result {
     do throws(ArchiveError) { return try body() } catch { throw .refused("\(error)") }
 }
 
-/// A scheduled backup beside an archive, as its name describes it.
+/// A scheduled backup in the same location as an archive, described by its file name.
 package struct ScheduledBackup: Equatable {
     package let path: String
-    /// Nil in the names of older releases.
+    /// Nil for backups from older releases, whose file names lack the timeline.
     package let timeline: UInt64?
     package let revision: Int64
     package let second: Int64
@@ -25,7 +25,7 @@ package struct ScheduledBackup: Equatable {
         (self.path, self.timeline, self.revision, self.second) = (path, timeline, revision, second)
     }
 
-    /// The timeline that its cluster was restored from, or 0; nil if the file cannot be read here.
+    /// The timeline from which the backup's cluster was restored, or 0; nil if the file is not locally readable.
     func parent() -> UInt64? {
         guard InputFile.isFile(path) else { return nil }
         do throws(CommandError) {
@@ -39,17 +39,16 @@ package struct ScheduledBackup: Equatable {
     }
 }
 
-/// The listing of an archive.
 package struct ArchiveCatalog {
     package let store: any ArchiveStore
-    /// Those that have a base, newest first.
+    /// The chains that have a base, newest first.
     package internal(set) var chains: [ArchiveChain]
-    /// Those whose first base is missing, or not complete.
+    /// The chains whose first base is missing or incomplete.
     let chainsWithoutBase: [ArchiveChain]
-    /// Oldest first.
+    /// The scheduled backups, oldest first.
     package let scheduled: [ScheduledBackup]
 
-    /// - Parameter scheduled: to be listed before the archive, which then is no older.
+    /// - Parameter scheduled: must be listed before this call, so that the archive's listing is at least as recent.
     package init(_ store: any ArchiveStore, scheduled: [ScheduledBackup] = []) throws(CommandError)
     {
         self.store = store
@@ -59,7 +58,7 @@ package struct ArchiveCatalog {
         chainsWithoutBase = all.filter { $0.bases.isEmpty }
     }
 
-    /// Lists the archive again, beside the same scheduled backups.
+    /// Lists the archive again, keeping the list of scheduled backups.
     package func refreshed() throws(CommandError) -> ArchiveCatalog {
         try ArchiveCatalog(store, scheduled: scheduled)
     }
@@ -71,7 +70,7 @@ package struct ArchiveCatalog {
 }
 
 extension ArchiveChain.Window {
-    /// Its first and last point, for people.
+    /// The window's first and last revision and time, in human-readable form.
     package var text: String {
         "revision \(base.end.revision) (\(CivilTime.text(base.since))) to revision \(end.revision) "
             + "(\(CivilTime.text(max(end.second, base.since))))"

@@ -1,15 +1,14 @@
-// ArchiveRebuild.swift: makes a database from an archive, in a scratch file.
-// Belongs here: choosing a base, where replay stops, and what is said when a file is bad. Never here: reading the
-// archive (Member/Archive), what the database is used for.
+// ArchiveRebuild.swift: rebuilds a database from an archive into a scratch file.
+// Belongs here: choosing a base, where replay stops, error messages. Never here: reading the archive (Member/Archive).
 
 internal import Etcd
 internal import Glibc
 package import Member
 package import Storage
 
-/// A database without a name, which goes with this object; confined to its thread.
+/// A temporary database in an unlinked file that is freed with this object; confined to its thread.
 package final class ArchiveRebuild {
-    /// 256 MiB, of which a smaller database touches only its own size.
+    /// A 256 MiB cache; a smaller database touches only as much memory as its size.
     private static let cachedPages = 65_536
 
     private let store: any ArchiveStore
@@ -19,10 +18,9 @@ package final class ArchiveRebuild {
     private let connection: Connection
     /// The hash of the replayed pages, which is the same wherever the same point is rebuilt.
     package private(set) var databaseHash: UInt64 = 0
-    /// Whether its progress is not shown.
     var isQuiet = false
 
-    /// - Parameter siblingPath: beside which the file lies, unless TMPDIR names another directory.
+    /// - Parameter siblingPath: the scratch file is created next to this path, unless TMPDIR is set.
     package init(from store: any ArchiveStore, beside siblingPath: String) throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(for: store.location, beside: siblingPath)
         defer { unlink(name) }
@@ -43,7 +41,7 @@ package final class ArchiveRebuild {
 
     deinit { close(descriptor) }
 
-    /// Rebuilds a state exactly.
+    /// Rebuilds the database at exactly the target's revision.
     package func run(to target: ArchiveTarget) throws(CommandError) -> PastDatabase {
         try withReplay(target.chain, from: target.revision, before: target.second) {
             (replay) throws(ArchiveError) in
@@ -98,9 +96,9 @@ package final class ArchiveRebuild {
         }
     }
 
-    /// Replays the revisions above `start`, and shows the database before each compaction of them and at the end.
+    /// Replays the revisions after `start`, calling `visit` before any unvisited ones are compacted, and at the end.
     ///
-    /// - Parameter visit: gets the newest revision that it may read.
+    /// - Parameter visit: receives a reader and the newest revision that it may read.
     package func visit(
         _ chain: ArchiveChain, after start: Int64, through end: Int64,
         _ visit: (KeyReader, Int64) throws(StorageError) -> Void
@@ -126,9 +124,9 @@ package final class ArchiveRebuild {
         }
     }
 
-    /// Replays from a base to the end of the next one, or of the chain, and checks the result as a restore does.
+    /// Replays from a base to the next base or the end of the chain, and checks the result as a restore does.
     ///
-    /// - Returns: the last revision that can be restored from the base, and what is wrong after it.
+    /// - Returns: the last revision that can be restored from the base, and the error that stopped the replay, if any.
     package func verify(
         _ base: BaseName, of chain: ArchiveChain, until next: BaseName?
     ) throws(CommandError) -> (lastRevision: Int64?, fault: String?) {
@@ -158,7 +156,7 @@ package final class ArchiveRebuild {
         return try MartletImage(input, connection: connection)
     }
 
-    /// Runs `body` on the newest base at or before a revision; an older one stands in for one that is bad.
+    /// Runs `body` on the newest base at or before a revision, falling back to older bases if it cannot be loaded.
     private func withReplay(
         _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
         _ body: (ArchiveReplay) throws(ArchiveError) -> Void
@@ -194,7 +192,7 @@ package final class ArchiveRebuild {
         return replay
     }
 
-    /// Lets the connection see what has been replayed.
+    /// Makes the replayed pages visible to the connection.
     private func refresh(_ replay: ArchiveReplay) throws(ArchiveError) {
         databaseHash = try replay.flush()
         connection.releaseCache()

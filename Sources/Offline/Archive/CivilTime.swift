@@ -1,4 +1,4 @@
-// CivilTime.swift: dates and times of day as text, in the local time zone unless they name another.
+// CivilTime.swift: dates and times as text, in the local time zone unless the text names a zone.
 // Belongs here: parsing and printing. Never here: clocks, durations (HistoryPoint.swift).
 // Source: RFC 3339 section 5.6; localtime(3).
 
@@ -8,15 +8,15 @@ internal import Glibc
 package enum CivilTime {
     /// Why a well-formed time does not name exactly one moment.
     struct Ambiguity: Error {
-        /// Completes a sentence whose subject is the time.
+        /// The predicate of an error message that starts with the time, such as "is in the future".
         let reason: String
     }
 
-    /// A time of day that comes up within this period may be meant for today, by a clock or zone that is off.
+    /// A dateless time less than this far ahead is rejected: it may mean today, with a wrong clock or zone.
     private static let nearFutureSeconds: Int64 = 7200
     private static let daySeconds: Int64 = 86_400
 
-    /// "2026-01-02 14:03:00 +01:00", which `parse` reads again.
+    /// Formats a local time as "2026-01-02 14:03:00 +01:00", which `parse` accepts.
     package static func text(_ second: Int64) -> String {
         let parts = localComponents(second)
         let minutes = abs(parts.tm_gmtoff) / 60
@@ -26,7 +26,7 @@ package enum CivilTime {
         return "\(date) \(time) \(parts.tm_gmtoff == 0 ? "UTC" : zone)"
     }
 
-    /// "2026-01-02T13:03:00Z", for programs.
+    /// Formats a time as "2026-01-02T13:03:00Z", for machine-readable output.
     package static func timestamp(_ second: Int64) -> String {
         var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
         gmtime_r(&time, &parts)
@@ -45,7 +45,7 @@ package enum CivilTime {
         return parts
     }
 
-    /// As `read`; nil also for an ambiguous time.
+    /// Like `read`, but also returns nil for an ambiguous time.
     package static func parse(_ text: String, now: Int64) -> Int64? {
         do throws(Ambiguity) { return try read(text, now: now) } catch { return nil }
     }
@@ -94,7 +94,7 @@ package enum CivilTime {
         return found
     }
 
-    /// The moment at which the clock showed a date and time, which are given as if they were UTC.
+    /// Converts a wall-clock time, given as seconds since 1970 as if it were UTC, to Unix time.
     private static func moment(showing wallTime: Int64, offset: Int64?) throws(Ambiguity) -> Int64 {
         if let offset { return wallTime - offset }
         let moments = localOffsets(around: wallTime).map { wallTime - $0 }.filter {
@@ -127,11 +127,11 @@ package enum CivilTime {
         var parts = tm()
         (parts.tm_year, parts.tm_mon, parts.tm_mday) = (date[0] - 1900, date[1] - 1, date[2])
         let second = Int64(timegm(&parts))
-        // It moves a day that does not exist into the next month.
+        // `timegm` normalizes an invalid day into the next month, so check that the date is unchanged.
         return parts.tm_mon == date[1] - 1 && parts.tm_mday == date[2] ? second : nil
     }
 
-    /// Takes numbers with a separator between them off the front of a text.
+    /// Consumes numbers joined by `separator` from the start of `text`; nil unless their count is in `counts`.
     private static func numbers(
         _ text: inout Substring, separator: Character, counts: ClosedRange<Int>
     ) -> [Int32]? {

@@ -1,14 +1,13 @@
 // DirectoryArchive.swift: an archive in a local or shared directory.
-// Belongs here: durable files, and leaving space for the store. Never here: what the files are (Member/Archive).
+// Belongs here: durable writes, leaving free space for the store. Never here: file formats (Member/Archive).
 
 internal import Etcd
 internal import Glibc
 package import Member
 internal import Storage
 
-/// Files below a root directory; each is written under another name first.
+/// Stores archive files below a root directory; each is written under a temporary name and then renamed.
 package final class DirectoryArchive: ArchiveStore {
-    /// No file of an archive is larger.
     package static let fileBytesMax = 64 << 20
 
     package let location: String
@@ -19,7 +18,7 @@ package final class DirectoryArchive: ArchiveStore {
     private var lastWrites: [String: (file: String, modified: [Int])] = [:]
 
     /// - Parameters:
-    ///   - writer: tells the unfinished files of members in a shared directory apart.
+    ///   - writer: an ID that keeps the temporary files of different members apart in a shared directory.
     ///   - spareBytes: the free space that a write must leave.
     package init(_ root: String, writer: UInt64 = 0, spareBytes: @escaping () -> UInt64 = { 0 }) {
         location = root.hasSuffix("/") ? root : root + "/"
@@ -47,7 +46,7 @@ package final class DirectoryArchive: ArchiveStore {
             throw .corrupt(file: name, reason: "it is not a regular file")
         }
         do throws(CommandError) {
-            // The directory may be read-only, which `Disk` does not allow.
+            // Not read through `Disk`, which opens files for writing: the directory may be read-only.
             return try InputFile.contents(of: name, bytesMax: Self.fileBytesMax)
         } catch .corrupt(_, let reason) {
             throw .corrupt(file: name, reason: reason)
@@ -56,7 +55,7 @@ package final class DirectoryArchive: ArchiveStore {
         }
     }
 
-    /// Lists the folder only if it has changed since this file was written, because it may hold a million files.
+    /// Skips the listing if the folder is unchanged since `name` was written, because it may hold a million files.
     package func names(from name: String, in folder: String) throws(ArchiveError) -> [String] {
         let file = location + folder + name
         let parent = DataDirectory.parent(of: file)
@@ -104,7 +103,7 @@ package final class DirectoryArchive: ArchiveStore {
         let unfinished = "\(name).\(writer.idText)\(OutputFile.unfinishedSuffix)"
         do throws(ArchiveError) {
             try onDisk { () throws(DiskError) in
-                // Never an earlier attempt's file, whose fsync may have failed.
+                // Do not reuse the file of an earlier attempt, whose fsync may have failed.
                 try disk.remove(unfinished)
                 let file = try disk.open(unfinished, create: true)
                 try file.write(bytes, at: 0)
@@ -121,7 +120,7 @@ package final class DirectoryArchive: ArchiveStore {
     }
 
     package func remove(_ path: String) throws(ArchiveError) {
-        // What others have put into a folder stays, and so does the folder.
+        // Keep a folder that still contains foreign files.
         if path.hasSuffix("/"), try !list(path, after: "", before: nil).isEmpty { return }
         let name = location + (path.hasSuffix("/") ? String(path.dropLast()) : path)
         try onDisk { () throws(DiskError) in try disk.remove(name) }

@@ -1,4 +1,4 @@
-// HistoryPoint.swift: a revision or a time, as people type it.
+// HistoryPoint.swift: a revision or a time given on the command line.
 // Belongs here: parsing it. Never here: the calendar (CivilTime.swift), finding a time's revision.
 
 internal import Settings
@@ -8,13 +8,13 @@ package import Storage
 package struct HistoryPoint: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case revision(Int64)
-        /// The start of a second since 1970, before the changes of that second.
+        /// Unix time in seconds; means the state before any change made in that second.
         case time(Int64)
     }
 
     package let kind: Kind
     private let text: String
-    /// The clock of this machine when a time was read.
+    /// This machine's Unix time when the point was parsed; nil for a revision.
     private(set) var now: Int64?
 
     package static let acceptedFormats =
@@ -46,7 +46,7 @@ package struct HistoryPoint: Equatable, Sendable {
         (kind, self.now) = (.time(second), now)
     }
 
-    /// The seconds of "10m ago", "1h30m", "2d" or "10 minutes ago".
+    /// Parses a duration such as "10m ago", "1h30m", "2d" or "10 minutes ago" into seconds.
     private static func age(_ text: String) -> Int64? {
         let span = (text.hasSuffix("ago") ? text.dropLast(3) : text[...]).filter { $0 != " " }
         let digits = span.prefix { $0.isASCII && $0.isNumber }
@@ -60,7 +60,7 @@ package struct HistoryPoint: Equatable, Sendable {
         return span == "0" ? nil : GoDuration.parse(span)?.components.seconds
     }
 
-    /// Says which revision and time zone were understood.
+    /// Describes the resolved revision and how the time was interpreted, including its zone.
     package func explanation(revision: Int64) -> String {
         guard case .time(let second) = kind else { return "revision \(revision)" }
         return "revision \(revision) (\"\(text)\" is \(CivilTime.text(second)))"
@@ -69,7 +69,7 @@ package struct HistoryPoint: Equatable, Sendable {
     /// Whether it was typed as "now", which for a backup means its newest state.
     var isNow: Bool { text.lowercased() == "now" }
 
-    /// The one revision of a time, from those that the recorded times allow.
+    /// Returns the revision that the lookup found; throws if the recorded times allow more than one.
     package func revision(from lookup: TimeLookup, in source: String) throws(CommandError) -> Int64
     {
         let (earliest, latest) = (lookup.revisions.lowerBound, lookup.revisions.upperBound)

@@ -4,10 +4,9 @@
 
 internal import Glibc
 
-/// The time zone of this process.
 enum LocalZone {
     private static let systemFile = "/etc/localtime"
-    /// For these, the C library's fallback is right.
+    /// Zone names for which the C library's fallback to UTC is correct.
     private static let namesOfUTC = ["", "UTC", "UCT", "GMT", "Universal", "Zulu"]
 
     /// Why local times cannot be converted; nil if they can.
@@ -35,9 +34,9 @@ enum LocalZone {
         return read(descriptor, &magic, 4) == 4 && magic == Array("TZif".utf8)
     }
 
-    /// Whether it is a complete POSIX rule, such as JST-9 or CET-1CEST,M3.5.0,M10.5.0/3.
+    /// Whether `text` is a complete POSIX TZ rule, such as JST-9 or CET-1CEST,M3.5.0,M10.5.0/3.
     ///
-    /// For daylight saving time without dates, the C library would assume those of the United States.
+    /// A daylight saving rule without dates is rejected, because the C library would assume the US dates.
     static func isPOSIXRule(_ text: String) -> Bool {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         var rest = parts[0]

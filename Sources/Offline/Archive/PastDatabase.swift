@@ -1,4 +1,4 @@
-// PastDatabase.swift: keys as they were, from a backup, an etcd snapshot or a rebuilt archive.
+// PastDatabase.swift: reads historical keys from a backup, an etcd snapshot or a rebuilt archive.
 // Belongs here: opening such a file, and reading keys at a revision. Never here: comparing them (Commands/History).
 
 internal import Bolt
@@ -6,13 +6,13 @@ package import Etcd
 internal import Member
 package import Storage
 
-/// A database that is only read; confined to its thread.
+/// A read-only database; confined to its thread.
 package final class PastDatabase {
     package let name: String
     package let reader: KeyReader
     package let revision: Int64
     package let compacted: Int64
-    /// Keeps the file.
+    /// Keeps the underlying file open.
     private let owner: AnyObject
 
     init(_ connection: Connection, name: String, owner: AnyObject) throws(CommandError) {
@@ -27,7 +27,7 @@ package final class PastDatabase {
         }
     }
 
-    /// Opens a backup or a snapshot after comparing its checksum; of etcd's only some keys are loaded.
+    /// Verifies and opens a backup or a snapshot; from an etcd snapshot, only the keys in `bounds` are loaded.
     package static func open(_ path: String, for bounds: KeyBounds) throws(CommandError)
         -> PastDatabase
     {
@@ -74,21 +74,21 @@ package final class PastDatabase {
         try batches.finish()
     }
 
-    /// The ID of its timeline; nil for etcd's.
+    /// Returns the database's timeline ID; nil for an etcd snapshot.
     package func timeline() throws(CommandError) -> UInt64? {
         try withFileErrors(name) { () throws(StorageError) in
             try StoreTimeline(storedOn: reader.connection)?.id
         }
     }
 
-    /// When a revision was made; nil if that is not recorded.
+    /// Returns the Unix time of a revision; nil if it was not recorded.
     package func second(of revision: Int64) throws(CommandError) -> Int64? {
         try withFileErrors(name) { () throws(StorageError) in
             try RevisionTimes(connection: reader.connection).second(of: revision)
         }
     }
 
-    /// The revision of a point; nil stands for the newest.
+    /// Resolves a point to a revision; a nil point means the newest revision.
     package func revision(at point: HistoryPoint?) throws(CommandError) -> Int64 {
         guard let point, !point.isNow else { return revision }
         let found: Int64
@@ -121,7 +121,7 @@ package final class PastDatabase {
     package func keys(
         in bounds: KeyBounds, at revision: Int64
     ) throws(CommandError) -> () throws(CommandError) -> WireKeyValue? {
-        // Its own reader, because one has only one cursor at a time.
+        // Use a separate reader, because a reader supports only one cursor at a time.
         let cursor = try withFileErrors(name) { () throws(StorageError) in
             try RangeCursor.make(
                 reader: KeyReader(connection: reader.connection), bounds: bounds,

@@ -1,13 +1,11 @@
 // DqliteChecksum.swift: the checksum of dqlite's files.
-// Belongs here: the sum alone. Never here: what it covers (DqliteSegment.swift, DqliteSnapshot.swift).
-// CRC-32 with polynomial 0x04C11DB7, most significant bit first, from 0 and without a final inversion: neither zlib's
-// nor the processor's.
+// Belongs here: the algorithm. Never here: what it covers (DqliteSegment.swift, DqliteSnapshot.swift).
 
-/// CRC-32 as dqlite reckons it.
+/// CRC-32 with polynomial 0x04C11DB7, MSB first, initial value 0 and no final inversion, unlike zlib's or the CPU's.
 enum DqliteChecksum {
     private static let polynomial: UInt32 = 0x04C1_1DB7
 
-    /// What a byte adds: in row r, one that r bytes follow.
+    /// Slicing-by-8 tables: row r holds the CRC of each byte value followed by r zero bytes.
     private static let rows: [UInt32] = {
         var rows = [UInt32](repeating: 0, count: 8 * 256)
         for byte in 0..<256 {
@@ -22,7 +20,7 @@ enum DqliteChecksum {
         return rows
     }()
 
-    /// The sum of bytes that follow on those of `sum`.
+    /// Returns the checksum of `bytes`, continuing from `sum`.
     static func of(_ bytes: UnsafeRawBufferPointer, after sum: UInt32 = 0) -> UInt32 {
         rows.withUnsafeBufferPointer { rows in
             func row(_ index: Int, _ byte: UInt64) -> UInt32 {

@@ -1,17 +1,16 @@
-// DqliteDirectory.swift: the storage directory of a stopped k8s-dqlite: its database as the server would find it.
-// Belongs here: that nobody uses it, which snapshot counts, the way to the whole database. Never here: the forms of its
-// files, the tables.
-// Source: dqlite, raft/uv.c. The newest snapshot with both its files counts, and all entries behind it. Members'
-// addresses, certificates and the files metadata1 and metadata2, a node's vote, are of no interest to a new cluster.
+// DqliteDirectory.swift: reconstructs the database from the storage directory of a stopped k8s-dqlite.
+// Belongs here: checking that it is stopped, choosing a snapshot, replay. Never here: file formats, the tables.
+// Source: dqlite, raft/uv.c. The state is the newest snapshot that has both of its files, plus all later entries. A new
+// cluster does not need the members' addresses, certificates, or the vote in metadata1 and metadata2.
 
 internal import CChecksum
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// A directory that no server can start on as long as this lives, if its server is of 2024 or later.
+/// A dqlite directory, locked for this object's lifetime so that no server from 2024 or later can start on it.
 final class DqliteDirectory {
-    /// The database, and which part of the log is in it.
+    /// The reconstructed database, the last log entry read, and the cluster's nodes.
     struct State {
         let file: InputFile
         let end: DqliteLog.End
@@ -20,16 +19,17 @@ final class DqliteDirectory {
 
     let path: String
     private let log: DqliteLog
-    /// The newest first.
+    /// The complete snapshots, newest first.
     private let snapshots: [DqliteSnapshot]
     private let lock: InputFile?
 
     private static let lockName = "dqlite-lock"
-    /// More uncommitted entries than a node's log has: a leader has one write under way at a time, and
-    /// leads no longer once that takes longer than an election.
+    /// An upper bound on the number of uncommitted entries in a node's log.
+    ///
+    /// A leader has one write in flight at a time, and steps down if it takes longer than an election timeout.
     private static let uncommittedEntriesMax: UInt64 = 32
 
-    /// Looks at a directory's names; nil if it is none of dqlite.
+    /// Lists and locks a directory; nil if it has no dqlite files.
     init?(_ path: String, disk: any Disk) throws(CommandError) {
         let names: [String]
         do throws(DiskError) {
@@ -45,7 +45,7 @@ final class DqliteDirectory {
                 || names.contains("metadata2")
         else { return nil }
         lock = names.contains(Self.lockName) ? try InputFile("\(path)/\(Self.lockName)") : nil
-        // A crash leaves a snapshot of which one file is missing or empty: it does not count.
+        // A crash can leave a snapshot with a missing or empty file; ignore such snapshots.
         var snapshots: [DqliteSnapshot] = []
         for snapshot in found where names.contains("\(snapshot.name).meta") {
             let files = [try InputFile(snapshot.path), try InputFile("\(snapshot.path).meta")]
@@ -55,7 +55,7 @@ final class DqliteDirectory {
         try checkStopped()
     }
 
-    /// Servers lock the directory since dqlite 1.16.5; older ones are told by the segments that they write.
+    /// Throws if a server is running, as shown by its lock (dqlite 1.16.5 and later) or by segments open for writing.
     private func checkStopped() throws(CommandError) {
         var isUsed = lock?.lockShared() == false
         for path in log.openPaths where !isUsed {
@@ -66,17 +66,17 @@ final class DqliteDirectory {
         }
     }
 
-    /// Where the log ends; only entries are looked at.
+    /// Finds the end of the log without reconstructing the database.
     func end() throws(CommandError) -> DqliteLog.End {
         let newest = snapshots.first.map { ($0.index, $0.term) } ?? (0, 0)
         return try log.read(after: newest) { _, _ in }
     }
 
-    /// Which entries there are, those of before the newest snapshot included as far as they are left.
+    /// Summarizes the log's entries, including any that remain from before the newest snapshot.
     func outline() throws(CommandError) -> EtcdLogOutline {
         let newest = snapshots.first.map { ($0.index, $0.term) } ?? (0, 0)
         var outline = EtcdLogOutline.empty
-        // A node that was sent a snapshot begins its log behind it.
+        // A node that received a snapshot starts its log after that snapshot.
         try appendEntries(after: ((log.firstContiguousIndex ?? newest.0 + 1) - 1, 0), in: &outline)
         if outline.last < newest.0 {
             outline.append(index: newest.0, term: newest.1, checksum: nil)
@@ -94,17 +94,17 @@ final class DqliteDirectory {
             try file.forEachChunk(
                 from: entry.offset, upTo: entry.offset + UInt64(entry.byteCount)
             ) { chunk, _ in sum = martlet_crc32c(sum, chunk.baseAddress, chunk.count) }
-            // A barrier holds whatever was in the leader's memory.
+            // A barrier's payload is uninitialized memory of the leader, so it is not compared.
             let isBarrier = entry.type == DqliteEntry.barrier
             outline.append(index: entry.index, term: entry.term, checksum: isBarrier ? nil : sum)
         }
     }
 
-    /// Makes the database of the newest snapshot and the log.
+    /// Reconstructs the database from the newest usable snapshot and the log.
     ///
     /// - Parameters:
-    ///   - siblingPath: beside which the database lies meanwhile.
-    ///   - revision: if it is given, the database is that in which this revision is there and not yet compacted.
+    ///   - siblingPath: the scratch database is created next to this path.
+    ///   - revision: if set, the result is a state that contains this revision uncompacted.
     func reconstruct(
         beside siblingPath: String, through revision: Int64? = nil
     ) throws(CommandError) -> State {
@@ -122,7 +122,7 @@ final class DqliteDirectory {
                 let state = try KineRows.revisions(in: database.reader())
                 oldest = state.compacted
                 guard oldest <= revision else { continue }
-                // Without closed segments the open ones follow on the newest snapshot, not on this one.
+                // Without closed segments, the open segments continue the newest snapshot, not this older one.
                 guard
                     state.last >= revision || snapshot.index == snapshots[0].index
                         || log.firstContiguousIndex != nil
@@ -187,7 +187,7 @@ final class DqliteDirectory {
                 }
             }
         }
-        // What can't be read behind the revision that was asked for is not missed.
+        // Corruption after the requested revision does not matter.
         if isComplete { end.corruption = KineCorruption() }
         if !isComplete, let note = log.missingTailWarning(after: snapshots.first?.index ?? 0) {
             end.corruption.notes.append("\(path): \(note)")

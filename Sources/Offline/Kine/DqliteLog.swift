@@ -1,9 +1,9 @@
-// DqliteLog.swift: dqlite's Raft log: which segments follow on one another, how far they can be read.
-// Belongs here: their order, gaps, the torn end. Never here: a segment's form (DqliteSegment.swift), what entries do.
-// Source: dqlite, raft/uv.c, uv_segment.c. Closed segments say which entries they have. Open ones follow on them in the
-// order of their numbers, with space prepared for more; there the server cuts off what a crash left half written.
+// DqliteLog.swift: reads dqlite's Raft log across its segments.
+// Belongs here: segment order, gaps, a torn tail. Never here: segment format (DqliteSegment.swift), applying entries.
+// Source: dqlite, raft/uv.c, uv_segment.c. A closed segment's name gives its index range. Open segments follow in
+// numeric order and are preallocated; on startup the server truncates a torn write in them.
 
-/// The files of a log, by name.
+/// The segment files of a log, identified by their names.
 struct DqliteLog {
     private struct Closed {
         var path: String
@@ -16,7 +16,7 @@ struct DqliteLog {
         var number: UInt64
     }
 
-    /// The last entry that can be read, and what was wrong on the way there or behind.
+    /// The last readable entry, and any corruption found before or after it.
     struct End: Equatable {
         var index: UInt64
         var term: UInt64
@@ -29,7 +29,7 @@ struct DqliteLog {
     private static let openCount = 3
     private static let indexMax: UInt64 = 1 << 62
 
-    /// - Parameter names: of all files in the directory.
+    /// - Parameter names: the names of all files in the directory.
     init(_ names: [String], in directory: String) {
         var closed: [Closed] = []
         var open: [Open] = []
@@ -56,19 +56,19 @@ struct DqliteLog {
     /// The files that a running server writes.
     var openPaths: [String] { open.map(\.path) }
 
-    /// The entry that the files begin with, as far as their names tell.
+    /// The log's first index, according to the file names.
     var firstIndex: UInt64 { closed.first?.first ?? 1 }
 
-    /// The entry from which on closed segments follow on one another without a gap; nil if there are none.
+    /// The first index of the last gapless run of closed segments; nil if there are no closed segments.
     var firstContiguousIndex: UInt64? {
         guard var first = closed.last?.first else { return nil }
         for segment in closed.reversed() where segment.last + 1 == first { first = segment.first }
         return first
     }
 
-    /// What speaks for a missing end, of which the entries themselves tell nothing.
+    /// Returns a warning if the set of files suggests a missing log tail, which the entries cannot reveal.
     ///
-    /// A server that is killed leaves the segment that it writes and two that it has prepared; each snapshot ends one.
+    /// A killed server leaves its active segment and two preallocated ones; each snapshot closes a segment.
     func missingTailWarning(after snapshot: UInt64) -> String? {
         if open.isEmpty {
             guard snapshot > 0, (closed.last?.last ?? 0) <= snapshot else { return nil }
@@ -80,9 +80,9 @@ struct DqliteLog {
             + "\(open.count == 1 ? "is" : "are") present. A lost one may hold the newest changes"
     }
 
-    /// Passes the entries behind a snapshot on, up to the end or to what can't be read.
+    /// Calls `body` for each entry after a snapshot, until the end of the log or the first unreadable entry.
     ///
-    /// - Parameter snapshot: the last entry that is in it; 0 and 0 without one.
+    /// - Parameter snapshot: the snapshot's last entry; (0, 0) if there is no snapshot.
     func read(
         after snapshot: (index: UInt64, term: UInt64),
         _ body: (DqliteEntry, InputFile) throws(CommandError) -> Void
@@ -119,7 +119,7 @@ struct DqliteLog {
                 next += UInt64(entries.count)
             }
         }
-        // A snapshot can be newer than all closed segments: open ones follow on these all the same.
+        // Open segments continue from the last closed segment, even if the snapshot is newer.
         if let last = closed.last, last.last < snapshot.index { next = last.last + 1 }
         try readOpen(from: next, snapshot.index, &end, body)
         return end

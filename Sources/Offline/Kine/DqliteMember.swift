@@ -1,6 +1,6 @@
-// DqliteMember.swift: the nodes of a dqlite cluster, as its log and its snapshots name them.
-// Belongs here: the configuration's form. Never here: cluster.yaml, which is only a hint.
-// Source: dqlite, raft/configuration.c. Form 1, count 8; per node: id 8, address ended by a zero, role 1.
+// DqliteMember.swift: the nodes of a dqlite cluster, as recorded in its log and snapshots.
+// Belongs here: the configuration's encoding. Never here: cluster.yaml, which is only a hint.
+// Source: dqlite, raft/configuration.c. In bytes: format 1, count 8; per node: id 8, NUL-terminated address, role 1.
 
 internal import Bolt
 
@@ -13,16 +13,16 @@ struct DqliteMember: Equatable {
     /// 0 stand-by, 1 voter, 2 spare.
     var role: UInt8
 
-    /// Far above what any cluster's takes.
+    /// A size limit far above any real configuration.
     static let listBytesMax = 1 << 20
 
-    /// Reads a configuration; nil if it is none.
+    /// Decodes a Raft configuration; nil if it is malformed.
     static func list(in bytes: [UInt8]) -> [DqliteMember]? {
         guard bytes.count >= 9, bytes[0] == 1 else { return nil }
         let count = bytes.withUnsafeBytes { $0.boltInteger(at: 1, as: UInt64.self) }
         var members: [DqliteMember] = []
         var rest = bytes[9...]
-        // Each takes ten bytes at least: the bytes bound the loop, whatever the count says.
+        // Each node takes at least ten bytes, so the input bounds the loop even if `count` is corrupt.
         while UInt64(members.count) < count {
             guard rest.count >= 10, let end = rest[(rest.startIndex + 8)...].firstIndex(of: 0),
                 end + 1 < rest.endIndex

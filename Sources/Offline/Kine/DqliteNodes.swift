@@ -1,17 +1,16 @@
-// DqliteNodes.swift: the directories of several nodes: whether they are of one cluster, and which has most.
-// Belongs here: choosing. Never here: a directory's files (DqliteDirectory.swift).
-// The first node of every cluster has the same id, and often the same address: only what the logs hold tells two apart.
+// DqliteNodes.swift: checks that several dqlite directories belong to one cluster, and picks the most up-to-date one.
+// Belongs here: that choice. Never here: a directory's files (DqliteDirectory.swift).
+// Every cluster's first node has the same ID, and often the same address, so only log contents distinguish clusters.
 
 internal import Member
 
-/// The nodes of one cluster.
 struct DqliteNodes {
-    /// The node that would win an election: whose last entry has the greatest term and index.
+    /// The node that would win an election: its last entry has the highest term, then index.
     let newest: DqliteDirectory
-    /// What there is to say about the choice.
+    /// Messages that explain the choice to the operator.
     let notes: [String]
 
-    /// - Throws: `refused` if one of them is of another cluster, or if that can't be told.
+    /// - Throws: `refused` if a node belongs to another cluster, or if that cannot be ruled out.
     init(_ nodes: [DqliteDirectory]) throws(CommandError) {
         var newest = nodes[0]
         var notes: [String] = []

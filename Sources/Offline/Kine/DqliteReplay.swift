@@ -1,15 +1,16 @@
-// DqliteReplay.swift: what the entries of dqlite's log do to the database: pages are written over it.
-// Belongs here: the commands' form, transactions. Never here: reading the log (DqliteLog.swift).
-// Source: dqlite, command.h, fsm.c. Integers are little-endian, the name is ended by a zero and padded to 8.
+// DqliteReplay.swift: applies dqlite log entries to a database file by overwriting pages.
+// Belongs here: command encoding, transactions. Never here: reading the log (DqliteLog.swift).
+// Source: dqlite, command.h, fsm.c. Sizes in bytes; integers are little-endian, the name NUL-terminated and padded to
+// 8.
 //
 //   format 1, type 1, unused 6; type 2, pages: name, transaction 8, truncate 4, commit 1, unused 3, page count 4,
 //   page size 2, unused 2, page numbers 8 each, pages
 
 internal import Bolt
 
-/// Carries entries out on a database file; confined to its thread.
+/// Applies entries to a database file; confined to its thread.
 final class DqliteReplay {
-    /// Pages within a segment.
+    /// The location of a command's pages in a segment; `numbers` and `contents` are file offsets.
     private struct Pages {
         var file: InputFile
         var count: UInt64
@@ -19,14 +20,14 @@ final class DqliteReplay {
     }
 
     private let database: ScratchFile
-    /// Of a transaction that goes on: the format of 2019 and 2020 has several entries for one.
+    /// The pages of the uncommitted transaction; in the 2019 and 2020 format, a transaction spans several entries.
     private var pending: [Pages] = []
     private let (header, numbers, contents) = (BoltBuffer(), BoltBuffer(), BoltBuffer())
 
     private static let format: UInt8 = 1
     private static let pagesType: UInt8 = 2
     private static let undoType: UInt8 = 3
-    /// Opening a database and a checkpoint: neither changes anything.
+    /// The open and checkpoint commands, which do not change the database's content.
     private static let noOpTypes: Set<UInt8> = [1, 4]
     private static let headerBytesMax = 4096
     private static let pagesPerChunk: UInt64 = 64
@@ -35,7 +36,6 @@ final class DqliteReplay {
         self.database = database
     }
 
-    /// Carries out a command.
     func apply(_ entry: DqliteEntry, in file: InputFile) throws(CommandError) {
         let header = try file.chunk(
             at: entry.offset, min(entry.byteCount, Self.headerBytesMax), in: header)
@@ -67,7 +67,7 @@ final class DqliteReplay {
         guard numbers <= header.count else { return nil }
         let count = UInt64(header.boltInteger(at: fields + 16, as: UInt32.self))
         let size = UInt64(header.boltInteger(at: fields + 20, as: UInt16.self))
-        // The largest page, of 65536 bytes, does not fit in two.
+        // A page size of 65536 does not fit in two bytes and is stored as 0.
         let pageBytes = size == 0 ? 65536 : size
         let contents = UInt64(numbers) + 8 * count
         guard pageBytes >= 512, pageBytes & (pageBytes - 1) == 0,

@@ -1,14 +1,13 @@
 // DqliteSegment.swift: one file of dqlite's Raft log: batches of entries, each with its checksums.
-// Belongs here: the file's form, where it ends. Never here: which files count (DqliteLog.swift), what entries do
-// (DqliteReplay.swift).
-// Source: dqlite 1.11 to 1.18, raft/uv_encoding.h, uv_segment.c. Integers are little-endian.
+// Belongs here: the file format. Never here: segment order (DqliteLog.swift), applying entries (DqliteReplay.swift).
+// Source: dqlite 1.11 to 1.18, raft/uv_encoding.h, uv_segment.c. Sizes are in bytes; integers are little-endian.
 //
 //   format 8, then batches: checksum of the header 4, checksum of the data 4,
 //   header: count 8, per entry term 8, type 1, unused 3, length 4;   data, each entry padded to 8 bytes
 
 internal import Bolt
 
-/// An entry of the log, and where its data lies in the segment.
+/// A log entry and the location of its data in the segment.
 struct DqliteEntry: Equatable {
     static let types: ClosedRange<UInt8> = 1...3
     static let command: UInt8 = 1
@@ -22,14 +21,14 @@ struct DqliteEntry: Equatable {
     var byteCount: Int
 }
 
-/// A segment that is read from its start; confined to its thread.
+/// Reads a segment sequentially; confined to its thread.
 final class DqliteSegment {
-    /// What comes next.
+    /// The result of reading the next batch.
     enum Part: Equatable {
         case batch([DqliteEntry])
-        /// Nothing but what was prepared for more.
+        /// Only preallocated space remains.
         case end
-        /// Something that is no whole batch.
+        /// The data is not a complete, valid batch.
         case broken(reason: String)
     }
 
@@ -39,28 +38,28 @@ final class DqliteSegment {
     private let buffer = BoltBuffer()
 
     private static let format: UInt64 = 1
-    /// More than a leader ever sends at once; what claims more is no batch.
+    /// More entries than a leader ever sends in one batch; a larger count means corruption.
     private static let entriesMax: UInt64 = 1 << 16
     private static let prefixBytes = 16
-    /// The head and the first entry's place in the header, and as many entries as are looked for behind damage.
+    /// The size of a batch's prefix and first entry header, which `hasLaterBatch` inspects at each offset.
     private static let searchBytes = 32
     private static let searchedEntriesMax: UInt64 = 1024
 
-    /// What the server prepares and writes at once.
+    /// The unit in which the server preallocates and writes.
     private static let blockBytes: UInt64 = 4096
 
     init(_ path: String) throws(CommandError) {
         file = try InputFile(path)
     }
 
-    /// Whether the end of an open segment is gone: a crash does not make one shorter.
+    /// Whether an open segment was cut short, which a crash cannot cause.
     var isTruncated: Bool { file.byteCount % Self.blockBytes != 0 }
 
-    /// Reads the next batch and compares its checksums.
+    /// Reads the next batch and verifies its checksums.
     ///
     /// - Parameters:
-    ///   - first: the index of its first entry.
-    ///   - snapshot: the data of entries up to there is not needed, and not looked at.
+    ///   - first: the index of the batch's first entry.
+    ///   - snapshot: the data of batches that end at or before this index is not needed and not verified.
     func next(_ first: UInt64, after snapshot: UInt64) throws(CommandError) -> Part {
         if offset == 0 {
             guard file.byteCount >= 8 else { return .broken(reason: "it is truncated") }
@@ -87,7 +86,6 @@ final class DqliteSegment {
         return .batch(entries)
     }
 
-    /// Compares the data of the present batch with its checksum.
     private func matchesChecksum(from start: UInt64, to end: UInt64) throws(CommandError) -> Bool {
         var sum: UInt32 = 0
         try file.forEachChunk(from: start, upTo: end) { chunk, _ in
@@ -96,7 +94,7 @@ final class DqliteSegment {
         return try file.chunk(at: offset + 4, 4, in: buffer).boltInteger(at: 0) == sum
     }
 
-    /// Whether a batch that begins behind what is broken was written whole; a crash leaves none.
+    /// Whether a valid batch header follows the broken batch, which means corruption rather than a torn write.
     func hasLaterBatch() throws(CommandError) -> Bool {
         var found = false
         let searchBuffer = BoltBuffer()
@@ -105,7 +103,7 @@ final class DqliteSegment {
             let count = Int(min(1 << 20, file.byteCount - position)) & ~7
             let chunk = try file.chunk(at: position, count, in: searchBuffer)
             for start in stride(from: 0, through: chunk.count - Self.searchBytes, by: 8) {
-                // Cheap questions first: most of what lies there is pages.
+                // Do the cheap checks first: most of this data is page contents.
                 let entries: UInt64 = chunk.boltInteger(at: start + 8)
                 guard (1...Self.searchedEntriesMax).contains(entries),
                     DqliteEntry.types.contains(chunk[start + 24]),
@@ -114,13 +112,13 @@ final class DqliteSegment {
                 found = true
                 break
             }
-            // The last words may begin a head that goes on in the next part.
+            // Overlap the chunks, because a header may span the boundary.
             position += UInt64(count - Self.searchBytes + 8)
         }
         return found
     }
 
-    /// The entries of the batch whose head is at an offset; nil if there is none.
+    /// Decodes the batch header at an offset; nil if there is no valid header.
     private func batch(at offset: UInt64, first: UInt64) throws(CommandError) -> [DqliteEntry]? {
         guard offset + UInt64(Self.prefixBytes) <= file.byteCount else { return nil }
         let prefix = try file.chunk(at: offset, Self.prefixBytes, in: buffer)
@@ -148,7 +146,7 @@ final class DqliteSegment {
 
     private static func padded(_ byteCount: Int) -> UInt64 { (UInt64(byteCount) + 7) & ~7 }
 
-    /// Whether only zeroes follow.
+    /// Whether the rest of the file is all zeros.
     private func isEmpty(from start: UInt64) throws(CommandError) -> Bool {
         var isEmpty = true
         try file.forEachChunk(from: start, upTo: file.byteCount) { chunk, _ in

@@ -1,14 +1,13 @@
 // DqliteSnapshot.swift: a snapshot in dqlite's directory: the whole database at one entry of the log.
-// Belongs here: both its files, unpacking. Never here: which one counts (DqliteDirectory.swift).
-// Source: dqlite, raft/uv_snapshot.c, fsm.c. Integers are little-endian, names ended by a zero and padded to 8.
+// Belongs here: its two files, decompression. Never here: choosing a snapshot (DqliteDirectory.swift).
+// Source: dqlite, raft/uv_snapshot.c, fsm.c. Sizes in bytes; integers little-endian, names NUL-terminated, padded to 8.
 //
 //   snapshot-TERM-INDEX-TIME.meta: format 8, checksum 8 of what follows, index 8, length 8, configuration
 //   snapshot-TERM-INDEX-TIME: an LZ4 frame, or bare: format 8, databases 8; per database: name, main size 8,
-//   log size 8, the main file, its write-ahead log. That has the newest pages up to dqlite 1.16, and is empty later.
+//   log size 8, the main file, its WAL. The WAL has the newest pages up to dqlite 1.16, and is empty in later versions.
 
 internal import Bolt
 
-/// A snapshot, by its name.
 struct DqliteSnapshot: Equatable {
     let name: String
     let path: String
@@ -18,7 +17,7 @@ struct DqliteSnapshot: Equatable {
 
     private static let format: UInt64 = 1
 
-    /// Reads a file's name; nil for another file.
+    /// Parses a file name; nil if it does not name a snapshot.
     init?(name: String, in directory: String) {
         let parts = name.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 4, parts[0] == "snapshot", let term = UInt64(parts[1]),
@@ -33,7 +32,7 @@ struct DqliteSnapshot: Equatable {
         (one.term, one.index, one.time) < (other.term, other.index, other.time)
     }
 
-    /// The nodes at that time.
+    /// Reads the cluster's nodes from the `.meta` file.
     func members() throws(CommandError) -> [DqliteMember] {
         let file = try InputFile("\(path).meta")
         let checksumError = CommandError.corrupt(
@@ -52,7 +51,7 @@ struct DqliteSnapshot: Equatable {
         return members
     }
 
-    /// Unpacks the database into an empty file.
+    /// Extracts the database into the empty file `target`.
     func decompress(into target: ScratchFile, beside siblingPath: String) throws(CommandError) {
         let file = try InputFile(path)
         let content = try DqliteContent(file)
@@ -62,7 +61,7 @@ struct DqliteSnapshot: Equatable {
             throw .corrupt(file: path, reason: "its content has an unknown format")
         }
         let count = try content.integer()
-        // A node that never had a database can have a snapshot, too.
+        // A node that never had a database can still have a snapshot, with a count of 0.
         guard count <= 1 else {
             throw .refused(
                 "\(path) has \(count) databases, but a k8s-dqlite snapshot has exactly one")
@@ -86,19 +85,19 @@ struct DqliteSnapshot: Equatable {
                 try log.apply(to: target)
             }
         }
-        // The checksum of all is at the end.
+        // The content checksum is at the end of the LZ4 frame.
         try content.finish()
     }
 }
 
-/// What is in a snapshot, from its start to its end.
+/// Reads a snapshot's content sequentially, decompressing it if needed.
 private final class DqliteContent {
     private let file: InputFile
-    /// Nil if the snapshot is not packed.
+    /// Nil if the snapshot is not compressed.
     private let frame: LZ4Frame?
     private let buffer = BoltBuffer()
     private var rest = UnsafeRawBufferPointer(start: nil, count: 0)
-    /// Of the file.
+    /// The position in the file, before decompression.
     private(set) var bytesRead: UInt64 = 0
 
     private static let chunkBytes: UInt64 = 1 << 20
@@ -113,7 +112,7 @@ private final class DqliteContent {
         frame = magic == LZ4Frame.magic ? try LZ4Frame(file) : nil
     }
 
-    /// Makes the next part the rest; false at the end.
+    /// Refills `rest` if it is empty; returns false at the end of the content.
     private func fill() throws(CommandError) -> Bool {
         guard rest.isEmpty else { return true }
         if let frame {
@@ -129,7 +128,7 @@ private final class DqliteContent {
         return true
     }
 
-    /// Passes the next bytes on, with how many there were before.
+    /// Passes the next `count` bytes to `body` in chunks, each with its offset within those bytes.
     func take(
         _ count: UInt64, _ body: (UnsafeRawBufferPointer, UInt64) throws(CommandError) -> Void
     ) throws(CommandError) {
@@ -162,7 +161,7 @@ private final class DqliteContent {
         return name
     }
 
-    /// Reads up to the end, so that the checksum is compared.
+    /// Reads to the end, which verifies the checksum.
     func finish() throws(CommandError) {
         guard rest.isEmpty, try !fill() else {
             throw .corrupt(file: file.path, reason: "unexpected data follows its databases")

@@ -1,14 +1,14 @@
-// K8sDqliteNode.swift: a node of k8s-dqlite whose process has ended: who belongs to its cluster, and all that it has.
-// Belongs here: opening its directory for a server in its place. Never here: who goes on with the cluster
+// K8sDqliteNode.swift: the membership and data of a stopped k8s-dqlite node.
+// Belongs here: opening its directory for an in-place migration. Never here: choosing whose data the cluster uses
 // (MigrationVote.swift), reading files (DqliteDirectory.swift).
 
 internal import Etcd
 package import Member
 package import Storage
 
-/// A stopped node, which can't start as long as this lives, if it is of 2024 or later.
+/// A stopped node, locked for this object's lifetime so that no k8s-dqlite from 2024 or later can start on it.
 package final class K8sDqliteNode {
-    /// A node as dqlite's log names it.
+    /// A node as recorded in dqlite's log.
     package struct Peer: Equatable, Sendable {
         package let id: UInt64
         package let address: String
@@ -19,15 +19,15 @@ package final class K8sDqliteNode {
     package let outline: EtcdLogOutline
     package let keyCount: Int
     package let revision: Int64
-    /// What may be missing, though nothing shows that it is.
+    /// Warnings about the source that do not prove data loss.
     package let notes: [String]
-    /// What the cluster is from now on; known once the caller has decided it.
+    /// The new cluster's members and identity; the caller must set this before `copy`.
     package var cluster: (members: [MemberRow], identity: Identity)?
     private let source: KineSource
 
     /// Reads the whole directory; nil if dqlite has written nothing there.
     ///
-    /// - Parameter siblingPath: beside which its database lies meanwhile.
+    /// - Parameter siblingPath: the scratch database is created next to this path.
     package init?(_ path: String, beside siblingPath: String, disk: any Disk) throws(CommandError) {
         guard let directory = try DqliteDirectory(path, disk: disk) else { return nil }
         guard let source = try KineSource.open([path], beside: siblingPath, disk: disk) else {
@@ -53,7 +53,7 @@ package final class K8sDqliteNode {
         self.source = source
     }
 
-    /// The last entry of a directory as it is now; nil if dqlite has none there.
+    /// Returns the directory's current last entry; nil if it has no dqlite files.
     package static func end(
         of path: String, disk: any Disk
     ) throws(CommandError) -> (term: UInt64, index: UInt64)? {
@@ -61,7 +61,7 @@ package final class K8sDqliteNode {
         return (end.term, end.index)
     }
 
-    /// Makes the tables of a new store, with all that the node had.
+    /// Creates the tables of a new store from the node's current keys.
     func copy(into builder: StoreBuilder) throws(CommandError) {
         guard let cluster else { preconditionFailure("a cluster without members") }
         let newCluster = NewCluster(members: cluster.members, identity: cluster.identity)

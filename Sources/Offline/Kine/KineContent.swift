@@ -1,38 +1,35 @@
-// KineContent.swift: keys of an old store, wherever they come from.
-// Belongs here: what an importer asks for. Never here: reading (KineRows.swift, MicroK8sBackup.swift).
+// KineContent.swift: the interface to the keys of a kine or k8s-dqlite source, whatever its format.
+// Belongs here: what the importer needs. Never here: reading (KineRows.swift, MicroK8sBackup.swift).
 
-/// A change of a key, valid as long as the call that passes it.
+/// A change to a key; its buffers are valid only during the callback that receives it.
 package struct KineRow {
     var key: UnsafeRawBufferPointer
     /// Empty on a deletion.
     var value: UnsafeRawBufferPointer
     var revision: Int64
     var createRevision: Int64
-    /// At least 1; counted from the rows that are left: of those that compaction removed only the one that made the key
-    /// counts.
+    /// At least 1; counted from the remaining rows, so compacted changes other than the creation are missed.
     var version: Int64
-    /// In seconds; 0 for a key that stays.
+    /// In seconds; 0 for a key that never expires.
     ///
-    /// The old servers give a lease its time to live as its id.
+    /// kine and k8s-dqlite also use the TTL as the lease ID.
     var timeToLive: Int64
     var isDeleted = false
 }
 
-/// The keys of an old store.
 package protocol KineContent: AnyObject {
-    /// The greatest revision that was given; 0 if the source has none.
+    /// The source's latest revision; 0 if it has no revisions.
     var revision: Int64 { get }
-    /// Up to which revision the old server had let go of what was before; 0 for none.
+    /// The source's compacted revision; 0 if it was never compacted.
     var compacted: Int64 { get }
     var keyCount: Int { get }
-    /// Bytes of the keys and values of now.
+    /// The total size of the current keys and values.
     var liveBytes: UInt64 { get }
-    /// What can't be read, as far as it has come to light.
+    /// The corruption found so far.
     var corruption: KineCorruption { get }
-    /// Passes the keys as they are now, in the order of their last changes.
+    /// Calls `body` for each current key, in order of modification revision.
     func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
-    /// Passes every change that is left, in order.
+    /// Calls `body` for each change that the source still has, in revision order.
     func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
-    /// How many keys have each time to live, in seconds.
     func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)]
 }

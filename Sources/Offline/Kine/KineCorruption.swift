@@ -1,9 +1,8 @@
 // KineCorruption.swift: the problems found in a k8s-dqlite or kine source, as messages for the operator.
 // Belongs here: remarks and data losses. Never here: detecting them (the readers).
 
-/// The corruption that a reader found in a source.
 package struct KineCorruption: Equatable {
-    /// Problems that lose nothing that the source's own server would have recovered.
+    /// Problems that lose no data that the source's own server would have recovered.
     var notes: [String] = []
     /// Data is missing: continuing requires `--accept-loss`.
     package var losses: [String] = []

@@ -1,19 +1,19 @@
-// KineDatabase.swift: an SQLite database with kine's table, as it lies on the disk: state.db, a dump of dqlite's.
-// Belongs here: its files, that nobody writes them, that SQLite finds it whole. Never here: rows (KineRows.swift).
-// Source: sqlite.org/fileformat2.html: the newest pages are in the file -wal alone.
+// KineDatabase.swift: an SQLite database file with kine's table, such as state.db or a dqlite dump.
+// Belongs here: opening its files, detecting writers, the integrity check. Never here: rows (KineRows.swift).
+// Source: sqlite.org/fileformat2.html: the newest pages exist only in the -wal file.
 
 internal import Storage
 
-/// An open database of kine; confined to its thread.
+/// An open kine database; confined to its thread.
 final class KineDatabase {
     let rows: KineRows
-    /// The number by which the server knows the age of its tables: 0 is kine's, or of k8s-dqlite before 1.1.
+    /// The schema version (`user_version`); 0 for kine, and for k8s-dqlite before 1.1.
     let schema: Int64
     private(set) var corruption: KineCorruption
-    /// Its files, with their marks before anything was read.
+    /// The database's files, with their change stamps from before reading began.
     private let files: [(file: InputFile, stamp: [Int])]
 
-    /// Opens the files of a stopped server; nil if the database has no such table.
+    /// Opens the files of a stopped server; nil if the database has no `kine` table.
     convenience init?(
         _ path: String, through revision: Int64?, disk: any Disk
     ) throws(CommandError) {
@@ -52,17 +52,17 @@ final class KineDatabase {
         }
         try self.init(file, log: log, through: revision)
         if let loss { corruption.losses.append(loss) }
-        // A server that was stopped well leaves none, and neither does somebody who copies one file of two.
+        // A missing -wal file is normal after a clean shutdown, but may also mean that only the main file was copied.
         if loss == nil, log == nil, try file.bytes(at: 18, 1) == [2], try sibling("-wal") == nil {
             corruption.notes.append(
                 "\(path)-wal is missing: if the server left one, it holds the newest changes")
         }
     }
 
-    /// Checks the whole database: SQLite's files have no checksums, and of a directory a file may be missing that
-    /// nothing else tells of.
+    /// Opens the database and runs a full integrity check.
     ///
-    /// - Parameter revision: as of which the keys are wanted; nil for the last.
+    /// SQLite files have no checksums, and a file missing from a dqlite directory may not be detectable otherwise.
+    /// - Parameter revision: the revision at which to read the keys; nil for the latest.
     init?(_ file: InputFile, log: SQLiteLog?, through revision: Int64?) throws(CommandError) {
         files = [file, log?.file].compactMap { $0.map { ($0, $0.changeStamp) } }
         let layers = try LayeredDatabase(file, log: log)
@@ -81,7 +81,7 @@ final class KineDatabase {
         corruption.add(rows.corruption)
     }
 
-    /// What SQLite finds wrong with a database first; nil if all is well.
+    /// Returns the first problem that SQLite's integrity check finds; nil if there is none.
     private static func fault(
         of connection: Connection, _ file: InputFile
     ) throws(CommandError) -> String? {
@@ -102,7 +102,7 @@ final class KineDatabase {
         }
     }
 
-    /// Makes sure that no server was started on the files: SQLite's locks keep none out.
+    /// Throws if a server has opened or changed the files since they were opened, which no lock prevents.
     func checkUnchanged() throws(CommandError) {
         for (file, stamp) in files where file.changeStamp != stamp || file.isOpenForWriting {
             throw .refused(

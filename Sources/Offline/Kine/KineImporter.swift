@@ -1,28 +1,28 @@
-// KineImporter.swift: the keys of k8s-dqlite or kine become the tables of a new store.
-// Belongs here: what goes where, the pace. Never here: reading (KineSource.swift), where these lie (TableTarget.swift).
-// Kept: revisions, create revisions, leases with their full time, and versions as far as they can be counted. The old
-// servers have no users, roles or alarms.
+// KineImporter.swift: imports the keys of k8s-dqlite or kine into the tables of a new store.
+// Belongs here: mapping rows to tables. Never here: reading (KineSource.swift), the destination (TableTarget.swift).
+// Preserves revisions, create revisions, leases with their full TTL, and versions as far as they can be counted. The
+// sources have no users, roles or alarms.
 
 internal import CChecksum
 internal import Member
 internal import Storage
 
-/// One import into an empty place; confined to its thread.
+/// One import into empty tables; confined to its thread.
 package final class KineImporter {
     private let content: any KineContent
     private let tables: any TableTarget
     private let keepsHistory: Bool
-    /// Of all that the source gave.
+    /// The digest of all changes read from the source.
     private var sourceDigest = HistoryDigest()
 
-    /// - Parameter keepsHistory: whether all changes that the source still has are taken, not only the keys of now.
+    /// - Parameter keepsHistory: whether to import all remaining changes, not only the current keys.
     package init(_ content: any KineContent, into tables: any TableTarget, keepsHistory: Bool) {
         self.content = content
         self.tables = tables
         self.keepsHistory = keepsHistory
     }
 
-    /// Fills the tables, which have no members yet; returns a number that tells their content.
+    /// Fills the tables, except for the members; returns a digest of the imported content.
     package func run() throws(CommandError) -> UInt64 {
         try tables.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
@@ -38,7 +38,7 @@ package final class KineImporter {
         }
         try tables.write { (connection) throws(StorageError) in
             let leases = LeaseTable(connection: connection)
-            // The old servers had one lease for all keys with the same time, and that as its id.
+            // The source has one lease per TTL, shared by all keys with that TTL, and uses the TTL as its ID.
             for (seconds, _) in leaseGroups {
                 try leases.set(LeaseRow(id: seconds, timeToLive: seconds, remaining: seconds))
             }
@@ -70,7 +70,7 @@ package final class KineImporter {
         }
     }
 
-    /// Reads all that was written, and compares it with what the source gave.
+    /// Reads back all written changes and compares their digest with the source's.
     private func verifyWritten() throws(CommandError) {
         var written = HistoryDigest()
         try withStorageErrors(in: tables.path) { () throws(StorageError) in
@@ -88,9 +88,9 @@ package final class KineImporter {
         }
     }
 
-    /// Goes on behind the source's last revision.
+    /// Sets the store's revisions so that it continues after the source's last revision.
     ///
-    /// Without its history nothing before that can be read, and clients are told so.
+    /// Without history, all earlier revisions are marked as compacted, so that clients get an error for them.
     private func writeRevisions(on connection: Connection) throws(StorageError) {
         let meta = MetaTable(connection: connection)
         if try KeyReader(connection: connection).currentRevision() < content.revision {
@@ -104,7 +104,7 @@ package final class KineImporter {
     }
 }
 
-/// Tells changes of keys from others, by all that clients see of them.
+/// A checksum over all client-visible fields of a sequence of changes.
 private struct HistoryDigest: Equatable {
     private(set) var value: UInt32 = 0
 
@@ -113,7 +113,7 @@ private struct HistoryDigest: Equatable {
     ) {
         value = martlet_crc32c(value, key.baseAddress, key.count)
         value = martlet_crc32c(value, content.baseAddress, content.count)
-        // Of a deletion the source does not say which generation it ended.
+        // Omit a deletion's create revision, which the source does not record.
         let numbers = (
             record.revision.rawValue.littleEndian, record.version.littleEndian,
             (record.isLive ? record.createRevision : 0).littleEndian, record.lease.littleEndian
@@ -123,7 +123,6 @@ private struct HistoryDigest: Equatable {
 }
 
 extension KineRow {
-    /// What the change made of its key.
     fileprivate var record: KeyRecord {
         KeyRecord(
             revision: PackedRevision(main: revision), createRevision: createRevision,

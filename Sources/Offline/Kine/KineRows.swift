@@ -1,57 +1,54 @@
-// KineRows.swift: what the table of kine and k8s-dqlite holds: keys as they are now, or every change that is left.
-// Belongs here: what a row means. Never here: where the table lies (KineSource.swift), the new store.
+// KineRows.swift: reads the current keys or the remaining history from the table of kine and k8s-dqlite.
+// Belongs here: interpreting rows. Never here: locating the table (KineSource.swift), the new store.
 // Source: the SQL of k8s-dqlite 1.0 to 1.8 and kine 0.1 to 0.16. One row is one event, and its id the revision:
 //
 //   id, name, created, deleted, create_revision (0 where created), prev_revision, lease (seconds), value, old_value
 //
-// Rows are read in the order of their ids, which needs none of the table's indexes; what is known of each key lies in a
-// temporary database on the disk. Memory does not grow with the table.
+// Rows are read in id order, which needs none of the table's indexes. Per-key state is kept in a temporary database on
+// disk, so memory does not grow with the table.
 
 internal import Etcd
 internal import Storage
 
-/// The table, read in full once; confined to its thread.
+/// The `kine` table, scanned once on initialization; confined to its thread.
 final class KineRows: KineContent {
-    /// The greatest revision that was given.
     private(set) var revision: Int64 = 0
-    /// Up to which revision the old server had let go of what was before; 0 for none.
     private(set) var compacted: Int64 = 0
     private(set) var keyCount = 0
-    /// Bytes of the keys and values of now.
     private(set) var liveBytes: UInt64 = 0
     private(set) var corruption = KineCorruption()
 
-    /// The source, for messages.
+    /// The source's path, for messages.
     private let path: String
     private let source: LayeredDatabase
-    /// What is known of each key, in a database without a name, which goes with the connection.
+    /// A temporary database with each key's latest state; deleted when the connection closes.
     private let keys: Connection
     private let upsertKey: Statement
-    /// Later rows are left out.
+    /// The last revision to import; nil for all.
     private let limit: Int64?
-    /// Rows that can't be read: all between two revisions.
+    /// The revision ranges whose rows are unreadable.
     private var gaps: [Range<Int64>] = []
-    /// Rows that no server writes, and the first of them.
+    /// The number of rows that no server would write, and the revision of the first.
     private var invalidRows: (count: Int, first: Int64) = (0, 0)
 
     private static let compactionKey = Array("compact_rev_key".utf8)
-    /// The greatest revision that can be kept.
+    /// The maximum revision that Martlet can store.
     static let revisionMax: Int64 = 1 << 42
-    /// Places that are named; a database with more is not worth an import.
+    /// The maximum number of corrupt ranges; a database with more is rejected.
     private static let lossesMax = 1000
     private static let valueBytes =
         "CASE typeof(value) WHEN 'blob' THEN length(value) ELSE length(CAST(value AS BLOB)) END"
 
-    /// The value of a row.
+    /// The SQL expression for a row's value.
     ///
-    /// The old servers leave that of `compact_rev_key` empty, and keep the compacted revision in `prev_revision`.
+    /// kine and k8s-dqlite leave the value of `compact_rev_key` empty; the compacted revision is in `prev_revision`.
     /// kube-apiserver parses the value as that revision in decimal, and logs an error every second if it can't.
     private static let value = """
         CASE WHEN CAST(name AS TEXT) = 'compact_rev_key' AND NOT deleted AND coalesce(length(value), 0) = 0 \
         THEN CAST(printf('%d', max(0, coalesce(prev_revision, 0))) AS BLOB) ELSE value END
         """
 
-    /// Whether a database has the table, in the order of its ids: to sort it would take memory.
+    /// Whether the database has a `kine` table with `id` as its rowid; sorting by id would otherwise take memory.
     static func hasTable(_ connection: Connection) throws(StorageError) -> Bool {
         try connection.integer(
             """
@@ -60,7 +57,7 @@ final class KineRows: KineContent {
             """) != nil
     }
 
-    /// The last revision in a database, and up to which its server had let go of what was before; 0 for none.
+    /// Returns a database's latest and compacted revisions; 0 for none.
     static func revisions(
         in file: InputFile
     ) throws(CommandError) -> (last: Int64, compacted: Int64) {
@@ -80,9 +77,9 @@ final class KineRows: KineContent {
         }
     }
 
-    /// Reads what there is of each key, without the values.
+    /// Scans the table and records each key's state, without reading values.
     ///
-    /// - Parameter limit: the last revision that is wanted; nil for all.
+    /// - Parameter limit: the last revision to import; nil for all.
     init(_ source: LayeredDatabase, through limit: Int64? = nil) throws(CommandError) {
         self.source = source
         self.limit = limit
@@ -95,7 +92,7 @@ final class KineRows: KineContent {
                 PRAGMA cache_size = -16384; \
                 CREATE TABLE key(name BLOB PRIMARY KEY, id, birth, version, isDeleted, lease, bytes) WITHOUT ROWID
                 """)
-            // It never ends: nobody else reads the tables, and each end would look at all pages in memory.
+            // Never committed: no other connection reads this database, and each commit would scan the page cache.
             try keys.execute("BEGIN")
             return keys
         }
@@ -118,7 +115,6 @@ final class KineRows: KineContent {
         }
     }
 
-    /// How many keys have each time to live, in seconds.
     func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)] {
         var counts: [(seconds: Int64, keyCount: Int64)] = []
         try Self.withKeyIndex(path) { () throws(StorageError) in
@@ -129,7 +125,6 @@ final class KineRows: KineContent {
         return counts
     }
 
-    /// Passes the keys as they are now, in the order of their last changes.
     func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         let order = keys.statement(
             "SELECT id, birth, version, lease FROM key WHERE NOT isDeleted ORDER BY id")
@@ -158,7 +153,7 @@ final class KineRows: KineContent {
         }
     }
 
-    /// Names a key whose value can't be read.
+    /// Records the loss of a key whose value is unreadable.
     private func recordUnreadable(_ id: Int64) throws(CommandError) {
         keyCount -= 1
         let key = try Self.withKeyIndex(path) { () throws(StorageError) in
@@ -169,14 +164,13 @@ final class KineRows: KineContent {
         corruption.losses.append("\(path): the value of \(JSONText.quoted(key)) cannot be read")
     }
 
-    /// Passes every change that is left, in order.
     func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         try Self.withKeyIndex(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
         }
         try scan("\(Self.value), \(Self.valueBytes)", body)
     }
 
-    /// Reads all rows, and notes what they say of their keys.
+    /// Reads all rows, updates each key's state, and calls `body` for each change.
     private func scan(
         _ columns: String, _ body: (KineRow) throws(CommandError) -> Void
     ) throws(CommandError) {
@@ -203,7 +197,7 @@ final class KineRows: KineContent {
         }
         if !gaps.isEmpty { try reportLostKeys() }
         guard let limit else { return }
-        // Of a damaged source the last row that can be read may lie before the compacted revision.
+        // In a corrupt source, the last readable row may precede the compacted revision.
         guard limit >= max(1, compacted), limit <= max(1, revision) else {
             let end = limit > revision ? "newest is \(revision)" : "oldest is \(max(1, compacted))"
             throw .refused("\(path) has no state at revision \(limit): the \(end)")
@@ -211,7 +205,7 @@ final class KineRows: KineContent {
         revision = limit
     }
 
-    /// Names the keys whose newest change is in rows that can't be read: an index has keys and revisions, too.
+    /// Reports the keys whose newest change is unreadable, using the table's index on `name` to identify them.
     private func reportLostKeys() throws(CommandError) {
         let lost = try Self.withKeyIndex(path) { () throws(StorageError) in
             try self.keys.execute(
@@ -256,7 +250,7 @@ final class KineRows: KineContent {
         }
     }
 
-    /// Goes on to the next row that can be read, and says what is left out.
+    /// Steps to the next readable row, recording any corrupt range that it skips; returns false at the end.
     private func next(_ rows: Statement) throws(CommandError) -> Bool {
         while true {
             do throws(StorageError) {
@@ -278,11 +272,11 @@ final class KineRows: KineContent {
         }
     }
 
-    /// The first row behind pages that can't be read; nil if there is none.
+    /// Finds the first readable row after corrupt pages by exponential and binary search; nil if there is none.
     private func firstReadable(after revision: Int64) throws(CommandError) -> Int64? {
         let probe = try source.connection().statement(
             "SELECT id FROM kine NOT INDEXED WHERE id > ?1 ORDER BY id LIMIT 1")
-        /// Whether what follows on a revision can be read.
+        /// Whether the row after `id` can be read.
         func isReadable(_ id: Int64) throws(CommandError) -> Bool {
             probe.reset()
             probe.bind(1, id)
@@ -308,13 +302,13 @@ final class KineRows: KineContent {
         return try isReadable(readable) && probe.hasRow ? probe.integer(0) : nil
     }
 
-    /// Reads the present row; nil if it is not for clients.
+    /// Decodes the current row; nil if it is not to be imported, such as a gap filler.
     private func change(in rows: Statement) throws(CommandError) -> KineRow? {
         let (id, key) = (rows.integer(0), rows.bytes(1))
         let (isCreated, isDeleted) = (rows.integer(2) != 0, rows.integer(3) != 0)
         if isDeleted, !isCreated, key.elementsEqual("gap-\(id)".utf8) { return nil }
         if key.elementsEqual(Self.compactionKey) {
-            // An old mistake left some with two such rows: the server goes by the greater number.
+            // An old bug left some databases with two such rows; the server uses the higher revision.
             let target = rows.integer(5)
             guard target >= compacted, target <= Self.revisionMax else { return nil }
             compacted = target
@@ -327,7 +321,7 @@ final class KineRows: KineContent {
             guard !key.isEmpty else { return nil }
             createRevision = id
         }
-        // Whoever made the key changed it once at least before an update.
+        // An update implies an earlier creation, so its version is at least 2.
         let versionMin: Int64 = isCreated ? 1 : 2
         upsertKey.bind(1, key)
         for (index, number) in [
@@ -342,7 +336,7 @@ final class KineRows: KineContent {
             version: upsertKey.integer(0), timeToLive: max(0, lease), isDeleted: isDeleted)
     }
 
-    /// Works on what is known of the keys, which fails for want of room at the most.
+    /// Runs an operation on the temporary key database, whose only expected failure is a full disk.
     private static func withKeyIndex<Result>(
         _ path: String, _ body: () throws(StorageError) -> Result
     ) throws(CommandError) -> Result {

@@ -1,21 +1,21 @@
-// KineSource.swift: the data of k8s-dqlite or kine, in whichever form somebody has it.
-// Belongs here: telling the forms apart by their content, choosing among nodes. Never here: reading any of them.
+// KineSource.swift: opens k8s-dqlite or kine data in any supported format.
+// Belongs here: detecting the format by content, choosing among nodes. Never here: parsing the formats.
 
 internal import CZlib
 internal import Machine
 package import Storage
 
-/// An open source; nothing of it is ever written.
+/// An open source, which is never modified.
 package final class KineSource {
     package static let revisionMax = KineRows.revisionMax
 
-    /// What people call it.
+    /// The path shown in messages.
     package let path: String
     package let summary: KineSummary
     package let content: any KineContent
-    // It has the lock that keeps its server from starting.
+    // Holds the lock that keeps k8s-dqlite from starting.
     private let directory: DqliteDirectory?
-    /// What is read in place.
+    /// Set if the source is a database file that is read in place.
     private let database: KineDatabase?
 
     private init(
@@ -30,24 +30,24 @@ package final class KineSource {
         self.database = database
     }
 
-    /// Makes sure that nobody has written what was read meanwhile.
+    /// Throws if the source was modified while it was being read.
     package func checkUnchanged() throws(CommandError) {
         try database?.checkUnchanged()
     }
 
-    /// Whether a path is a directory of k8s-dqlite, or one with a database of kine.
+    /// Whether a path is a k8s-dqlite directory, or a directory that contains a kine database.
     package static func isDirectory(_ path: String, disk: any Disk) throws(CommandError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
         let isNode = try DqliteDirectory(path, disk: disk) != nil
         return isNode || databasePath(path) != path
     }
 
-    /// Opens what lies at some paths; nil if that is neither of k8s-dqlite nor of kine.
+    /// Opens a source; nil if it is not k8s-dqlite or kine data.
     ///
     /// - Parameters:
-    ///   - paths: several are the directories of one cluster's nodes.
-    ///   - revision: as of which the keys are wanted; nil for the last.
-    ///   - siblingPath: beside which a database lies while it is read, if it has to be unpacked.
+    ///   - paths: one source, or the directories of several nodes of one cluster.
+    ///   - revision: the revision at which to read the keys; nil for the latest.
+    ///   - siblingPath: any scratch database is created next to this path.
     package static func open(
         _ paths: [String], through revision: Int64? = nil, beside siblingPath: String,
         disk: any Disk
@@ -91,7 +91,7 @@ package final class KineSource {
         return KineSource(file, summary, database.rows, database: database)
     }
 
-    /// The file that counts if a path is the folder of a database, as k3s has one or dqlite's shell leaves one.
+    /// Returns the database file in a directory written by k3s or the dqlite shell; otherwise the path itself.
     private static func databasePath(_ path: String) -> String {
         guard InputFile.isDirectory(path) else { return path }
         return databaseNames.map { "\(path)/\($0)" }.first { InputFile.isFile($0) } ?? path
@@ -99,7 +99,7 @@ package final class KineSource {
 
     private static let databaseNames = ["state.db", "k8s"]
 
-    /// Makes sure that a database is not given by the files beside it alone.
+    /// Throws if the path names a -wal or -shm file, or a directory with a -wal file but no database.
     private static func checkMainFileGiven(of path: String) throws(CommandError) {
         for suffix in ["-wal", "-shm"] where path.hasSuffix(suffix) {
             let file = String(path.dropLast(suffix.count))
@@ -112,7 +112,7 @@ package final class KineSource {
         }
     }
 
-    /// How a file begins, once it is unpacked if gzip has packed it.
+    /// Returns the first 512 bytes of a file, decompressed if it is gzipped.
     private static func firstBlock(_ path: String) throws(CommandError) -> [UInt8] {
         guard let file = gzopen(path, "rb") else { return [] }
         defer { gzclose_r(file) }

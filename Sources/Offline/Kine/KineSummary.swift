@@ -1,13 +1,13 @@
-// KineSummary.swift: what is known of a source before anything is made of it.
-// Belongs here: the numbers and their words. Never here: finding them out.
+// KineSummary.swift: a description of a source, available before it is imported.
+// Belongs here: the statistics and their formatting. Never here: collecting them.
 
 internal import Etcd
 internal import Machine
 
-/// What `--dry-run` says.
+/// The report that `--dry-run` prints.
 package struct KineSummary {
     let product: String
-    /// The tables' version; nil if the source has no tables.
+    /// The schema version; nil if the source has no tables.
     var schema: Int64?
     /// The last entry of the Raft log; nil if there is no log.
     var lastEntry: UInt64?
@@ -16,17 +16,16 @@ package struct KineSummary {
     let compacted: Int64
     package let keyCount: Int
     let liveBytes: UInt64
-    /// Whether damage within a value would have been found.
+    /// Whether the source has checksums that would reveal a corrupt value.
     var hasChecksums = true
     package let corruption: KineCorruption
-    /// How long an import will take.
     let estimatedSeconds: UInt64
 
-    /// A new store takes this many keys and bytes in a second, on a slow disk.
+    /// The assumed import rates, on a slow disk.
     private static let keysPerSecond: UInt64 = 20_000
     private static let bytesPerSecond: UInt64 = 50 << 20
 
-    /// - Parameter startTime: when reading began: an import does that once more.
+    /// - Parameter startTime: when reading began; the estimate includes that time, because an import reads again.
     init(
         _ product: String, _ content: any KineContent, _ corruption: KineCorruption,
         since startTime: UInt64
@@ -41,16 +40,15 @@ package struct KineSummary {
             / Self.bytesPerSecond
     }
 
-    /// Whether k3s has such a source, and not a snap of Canonical's.
+    /// Whether the source appears to come from k3s rather than from MicroK8s or Canonical Kubernetes.
     package var isK3s: Bool { schema == 0 && lastEntry == nil }
 
-    /// What is worth a word, though nothing is missing.
+    /// Warnings that do not imply data loss.
     package var notes: [String] {
         let note = "its files have no checksums: values corrupted on disk cannot be detected"
         return (hasChecksums ? [] : [note]) + corruption.notes
     }
 
-    /// The text, one fact a line.
     package var lines: [String] {
         var lines = ["source: \(product)" + (schema.map { ", schema \($0)" } ?? "")]
         if !members.isEmpty {

@@ -1,6 +1,6 @@
-// LZ4Frame.swift: a file that is one LZ4 frame, unpacked part by part.
-// Belongs here: what the library is fed, and its verdict. Never here: what is in the frame (DqliteSnapshot.swift).
-// Source: lz4frame.h. The library compares the frame's checksums.
+// LZ4Frame.swift: streaming decompression of a file that holds one LZ4 frame.
+// Belongs here: calling liblz4, its errors. Never here: the frame's content (DqliteSnapshot.swift).
+// Source: lz4frame.h. The library verifies the frame's checksums.
 
 internal import Bolt
 internal import CLZ4
@@ -9,7 +9,7 @@ internal import CLZ4
 final class LZ4Frame {
     static let magic: UInt32 = 0x184D_2204
 
-    /// How much of the file was unpacked.
+    /// The number of compressed bytes consumed.
     private(set) var offset: UInt64 = 0
     private let file: InputFile
     private var context: OpaquePointer?
@@ -29,7 +29,7 @@ final class LZ4Frame {
         LZ4F_freeDecompressionContext(context)
     }
 
-    /// The next part of the content, valid until the next call; nil at its end, once the checksum was compared.
+    /// Returns the next chunk, valid until the next call; nil at the end, after the checksum is verified.
     func next() throws(CommandError) -> UnsafeRawBufferPointer? {
         while !isFinished {
             let source = try file.chunk(

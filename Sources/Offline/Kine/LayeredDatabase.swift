@@ -1,7 +1,7 @@
-// LayeredDatabase.swift: an SQLite database that is only read: its file, with the newest pages of its log over it.
-// Belongs here: sqlite3_vfs over both files. Never here: the log's form (SQLiteLog.swift), tables (KineRows.swift).
-// Source: sqlite.org/c3ref/vfs.html, io_methods.html. SQLite itself writes beside a database in WAL mode even if it
-// only reads it. Here nothing is written, and no lock is taken: the caller knows that no server has the files.
+// LayeredDatabase.swift: a read-only view of an SQLite database file with the pages of its WAL laid over it.
+// Belongs here: sqlite3_vfs over both files. Never here: the WAL format (SQLiteLog.swift), tables (KineRows.swift).
+// Source: sqlite.org/c3ref/vfs.html, io_methods.html. SQLite creates files next to a WAL-mode database even when only
+// reading. This VFS writes nothing and takes no locks; the caller ensures that no server has the files open.
 
 internal import Bolt
 internal import CSQLite
@@ -9,7 +9,7 @@ internal import Glibc
 internal import Storage
 internal import Synchronization
 
-/// The files of a database, known to SQLite as long as this lives; confined to its thread.
+/// A database's files, registered as an SQLite VFS for this object's lifetime; confined to its thread.
 final class LayeredDatabase {
     let file: InputFile
     let log: SQLiteLog?
@@ -24,18 +24,18 @@ final class LayeredDatabase {
     private static let count = Atomic<UInt64>(0)
     private static let magic = Array("SQLite format 3\0".utf8)
     private static let headerBytes = 100
-    /// SQLite locks bytes from here on, and never writes to their page: a log hasn't got it.
+    /// The offset of SQLite's lock-byte page, which is never written and so never appears in a WAL.
     private static let lockedByte: UInt64 = 1 << 30
-    /// Values and rows above this size are refused by SQLite: a damaged length must not take all memory.
+    /// SQLite's limit on the size of a value or row, so that a corrupt length cannot exhaust memory.
     private static let rowBytesMax: Int32 = 32 << 20
 
-    /// Whether a file begins as one of SQLite, or is empty, so that its log has everything.
+    /// Whether a file has SQLite's header or is empty, in which case its WAL may hold all pages.
     static func recognizes(_ file: InputFile) throws(CommandError) -> Bool {
         guard file.byteCount >= UInt64(headerBytes) else { return file.byteCount == 0 }
         return try file.bytes(at: 0, magic.count) == magic
     }
 
-    /// - Parameter log: of the same database; it may have all of it, and the file nothing.
+    /// - Parameter log: the database's WAL; it may hold all pages, with `file` empty.
     init(_ file: InputFile, log: SQLiteLog?) throws(CommandError) {
         self.file = file
         self.log = log
@@ -43,9 +43,9 @@ final class LayeredDatabase {
         if file.byteCount >= UInt64(Self.headerBytes) {
             let header = try file.chunk(at: 0, Self.headerBytes, in: buffer)
             size = Int(header.bigEndianUInt32(at: 16) >> 16)
-            // 65536 does not fit, and is written as 1.
+            // A page size of 65536 does not fit in two bytes and is stored as 1.
             if size == 1 { size = 65536 }
-            // The length counts if the change that wrote it was the last.
+            // The header's page count is valid only if the change counter equals the version-valid-for number.
             let isCurrent = header.bigEndianUInt32(at: 24) == header.bigEndianUInt32(at: 92)
             if pages == 0, isCurrent { pages = header.bigEndianUInt32(at: 28) }
         }
@@ -78,15 +78,15 @@ final class LayeredDatabase {
         opened = nil
         sqlite3_vfs_unregister(vfsPointer)
         vfsPointer.deallocate()
-        // The methods stay: SQLite calls one of them when the last holder of the connection lets go of it.
+        // `methods` is leaked on purpose: SQLite calls xClose when the last reference to the connection is released.
         name.deallocate()
     }
 
-    /// The connection that reads it; nobody may keep that for longer than this lives.
+    /// Returns the read-only connection, which must not be used after this object is released.
     func connection() throws(CommandError) -> Connection {
         if let opened { return opened }
         do throws(StorageError) {
-            // A connection makes the process's settings of SQLite, which have to come before its first use.
+            // The first `Connection` sets SQLite's global configuration, which must precede any other SQLite call.
             _ = try Connection(path: ":memory:")
             let code = sqlite3_vfs_register(vfsPointer, 0)
             guard code == SQLITE_OK else {
@@ -103,13 +103,13 @@ final class LayeredDatabase {
         }
     }
 
-    /// Whether an error is of the pages that were asked for, so that others may still be read.
+    /// Whether an error is limited to the pages being read, so that other pages may still be readable.
     static func isPageCorruption(_ error: StorageError) -> Bool {
         guard case .sqlite(let code, _) = error else { return false }
         return code & 0xFF == SQLITE_CORRUPT
     }
 
-    /// Copies a part of a page, of which byte 18 and 19 say that the database has no log: that is read here.
+    /// Reads part of a page; header bytes 18 and 19 are patched to non-WAL mode, because this class applies the WAL.
     private func read(_ output: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(BoltError)
     {
         let page = offset / UInt64(pageBytes)
@@ -126,9 +126,9 @@ final class LayeredDatabase {
     }
 }
 
-// MARK: what SQLite calls
+// MARK: VFS callbacks
 
-/// An open file of SQLite's: whose it is.
+/// An `sqlite3_file` with a reference to its database.
 private struct LayeredFile {
     var base: sqlite3_file
     var database: Unmanaged<LayeredDatabase>
@@ -141,7 +141,6 @@ private struct LayeredFile {
 }
 
 extension sqlite3_io_methods {
-    /// What SQLite may do with the file: read it.
     fileprivate static var readOnly: sqlite3_io_methods {
         var methods = sqlite3_io_methods()
         methods.iVersion = 1
@@ -170,7 +169,7 @@ extension sqlite3_io_methods {
 }
 
 extension LayeredDatabase {
-    /// Answers a read of SQLite; what lies behind the end is zeroes.
+    /// Implements xRead; a read past the end returns zeros and SQLITE_IOERR_SHORT_READ.
     fileprivate func handleRead(
         _ output: UnsafeMutableRawPointer?, _ count: Int, _ offset: UInt64
     ) -> Int32 {
@@ -197,7 +196,7 @@ extension LayeredDatabase {
             guard let vfs, let file, let context = vfs.pointee.pAppData else {
                 return SQLITE_CANTOPEN
             }
-            // A file without methods is not closed by SQLite when opening fails.
+            // With nil `pMethods`, SQLite does not call xClose after a failed open.
             file.pointee.pMethods = nil
             guard flags & SQLITE_OPEN_MAIN_DB != 0 else { return SQLITE_CANTOPEN }
             outFlags?.pointee = flags

@@ -1,14 +1,14 @@
 // MicroK8sBackup.swift: an archive of "microk8s dbctl backup": keys and values without revisions.
-// Belongs here: the archive's form, pairing its files. Never here: unpacking (Offline/InputFile+Gzip.swift).
-// Source: POSIX.1-2017 pax, ustar: per file a head of 512 bytes and its data, padded to 512. The archive, packed by
-// gzip, has a folder with files N.key and N.data, N from 0 on and in any order.
+// Belongs here: the tar format, pairing key and value files. Never here: decompression (Offline/InputFile+Gzip.swift).
+// Source: POSIX.1-2017 pax, ustar: each file has a 512-byte header and its data, padded to 512. The gzipped archive has
+// a directory with the files N.key and N.data, numbered from 0 and stored in any order.
 
 internal import Bolt
 internal import Etcd
 
-/// The keys of an archive, in the order of their numbers; confined to its thread.
+/// The keys of a dbctl archive, in file number order; confined to its thread.
 package final class MicroK8sBackup: KineContent {
-    /// Where a file's data lies in the archive.
+    /// The location of a file's data in the archive.
     private struct Extent {
         var offset: UInt64 = 0
         var count: UInt32 = 0
@@ -20,7 +20,7 @@ package final class MicroK8sBackup: KineContent {
     }
 
     private let file: InputFile
-    /// By number.
+    /// Indexed by file number.
     private var pairs: [Pair] = []
     package private(set) var keyCount = 0
     package private(set) var liveBytes: UInt64 = 0
@@ -29,16 +29,16 @@ package final class MicroK8sBackup: KineContent {
     package let compacted: Int64 = 0
 
     private static let blockBytes = 512
-    /// 64 MB of memory, and more keys than the tool ever gets out of a server.
+    /// Caps `pairs` at 64 MB, which is more keys than dbctl ever exports.
     private static let pairsMax = 2 << 20
     private static let entryBytesMax: UInt64 = 32 << 20
 
-    /// Whether the first block of a file, once it is unpacked, is the head of an archive's entry.
+    /// Whether the first block of a decompressed file is a tar header.
     static func recognizes(_ block: [UInt8]) -> Bool {
         block.count == blockBytes && block[257..<262].elementsEqual("ustar".utf8)
     }
 
-    /// Reads the heads of an unpacked archive.
+    /// Reads the tar headers of a decompressed archive.
     init(_ file: InputFile) throws(CommandError) {
         self.file = file
         let buffer = BoltBuffer()
@@ -46,7 +46,7 @@ package final class MicroK8sBackup: KineContent {
         var hasEnd = false
         while !hasEnd, offset + UInt64(Self.blockBytes) <= file.byteCount {
             let header = try file.chunk(at: offset, Self.blockBytes, in: buffer)
-            // Blocks of zeroes are the end.
+            // A block of zeros marks the end of the archive.
             hasEnd = header.allSatisfy { $0 == 0 }
             guard !hasEnd else { break }
             guard Self.number(in: header[148..<156]) == Self.checksum(header),
@@ -54,7 +54,7 @@ package final class MicroK8sBackup: KineContent {
                 byteCount <= file.byteCount - offset - UInt64(Self.blockBytes)
             else { throw corruptionError("no complete file at offset \(offset)") }
             offset += UInt64(Self.blockBytes)
-            // A plain file is "0", or from old tools a zero byte.
+            // The type flag of a regular file is "0", or NUL from old tools.
             if header[156] == UInt8(ascii: "0") || header[156] == 0 {
                 try add(Array(header[..<100].prefix { $0 != 0 }), offset, byteCount)
             }
@@ -82,7 +82,7 @@ package final class MicroK8sBackup: KineContent {
         .corrupt(file: file.path, reason: reason)
     }
 
-    /// Notes a file if it is one of a pair.
+    /// Records a file's location if it is named N.key or N.data.
     private func add(_ name: [UInt8], _ offset: UInt64, _ byteCount: UInt64) throws(CommandError) {
         let last = String(
             decoding: name.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
@@ -101,7 +101,7 @@ package final class MicroK8sBackup: KineContent {
         if suffix == "key" { pairs[number].key = extent } else { pairs[number].value = extent }
     }
 
-    /// An octal number, with blanks or zeroes around it.
+    /// Parses an octal field padded with spaces or NULs.
     private static func number(in bytes: Slice<UnsafeRawBufferPointer>) -> UInt64? {
         let digits = bytes.drop { $0 == UInt8(ascii: " ") }.prefix {
             $0 != 0 && $0 != UInt8(ascii: " ")
@@ -109,7 +109,7 @@ package final class MicroK8sBackup: KineContent {
         return UInt64(String(decoding: digits, as: UTF8.self), radix: 8)
     }
 
-    /// The sum of a head's bytes, with blanks for the sum itself.
+    /// Returns the sum of a header's bytes, counting the checksum field as spaces.
     private static func checksum(_ header: UnsafeRawBufferPointer) -> UInt64 {
         header.enumerated().reduce(0) {
             $0 + ((148..<156).contains($1.offset) ? 32 : UInt64($1.element))

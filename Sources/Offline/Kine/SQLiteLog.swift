@@ -1,10 +1,10 @@
-// SQLiteLog.swift: the write-ahead log beside an SQLite database: which frame has the newest version of each page.
+// SQLiteLog.swift: reads an SQLite WAL file to find the frame with the newest version of each page.
 // Belongs here: frames, checksums, where the log ends. Never here: the database itself (LayeredDatabase.swift).
-// Source: sqlite.org/fileformat2.html, part 4. SQLite leaves out what follows on a broken frame without a word; here
-// that is told. Its numbers are big-endian.
+// Source: sqlite.org/fileformat2.html, part 4. SQLite silently ignores everything after a corrupt frame; this reader
+// reports the loss. Sizes are in bytes; integers are big-endian.
 //
-//   head 32: magic 4, format 4, page size 4, checkpoints 4, salt 8, checksum 8
-//   frames: page number 4, pages of the database after a commit, else 0, 4, salt 8, checksum 8; the page
+//   header 32: magic 4, format 4, page size 4, checkpoints 4, salt 8, checksum 8
+//   frames: page number 4, database page count (0 unless a commit) 4, salt 8, checksum 8; the page
 
 internal import Bolt
 
@@ -12,15 +12,15 @@ internal import Bolt
 final class SQLiteLog {
     let file: InputFile
     let pageBytes: Int
-    /// Pages of the database after the last commit; 0 if nothing was committed.
+    /// The database's page count after the last commit; 0 if nothing was committed.
     private(set) var pageCount: UInt32 = 0
     private(set) var corruption = KineCorruption()
-    /// For each page from the first one, the frame with its newest version, counted from 1; 0 if there is none.
+    /// Indexed by page number minus 1: the 1-based frame with the page's newest version, or 0 if there is none.
     private var newest: [UInt32] = []
 
     private static let headerBytes = 32
     private static let frameHeaderBytes = 24
-    /// With 4 KiB a page that is a database of 128 GiB, and 128 MiB of memory.
+    /// Allows a 128 GiB database with 4 KiB pages, and caps `newest` at 128 MiB.
     private static let pagesMax: UInt32 = 1 << 25
 
     private let salt: UInt64
@@ -28,13 +28,13 @@ final class SQLiteLog {
     private let frameBytes: Int
     private let frameCount: UInt64
 
-    /// Committed frames, and what the index of a killed server says of them.
+    /// The number of committed frames found, and the number recorded in a killed server's -shm file.
     private var committed: UInt32 = 0
     private var indexed: UInt32?
 
-    /// Reads all of a log; nil if it is empty.
+    /// Scans a whole WAL; nil if the file is empty.
     ///
-    /// - Parameter index: the file `-shm` beside it, if there is one: a cut log is told by it.
+    /// - Parameter index: the `-shm` file, if there is one; used to detect a truncated WAL.
     init?(_ file: InputFile, index: InputFile? = nil) throws(CommandError) {
         guard file.byteCount > 0 else { return nil }
         self.file = file
@@ -67,7 +67,7 @@ final class SQLiteLog {
         try scan(after: sum)
     }
 
-    /// How many frames a server had committed by its index, and of which round; nil if that is damaged.
+    /// Returns the committed frame count and the WAL salt from a -shm file; nil if its header is corrupt.
     static func frames(
         indexedBy index: InputFile
     ) throws(CommandError) -> (count: UInt32, salt: UInt64)? {
@@ -84,7 +84,7 @@ final class SQLiteLog {
         }
     }
 
-    /// Notes the newest committed version of each page.
+    /// Records the newest committed version of each page.
     private func scan(after sum: SQLiteLogChecksum) throws(CommandError) {
         var sum = sum
         var pending: [(page: UInt32, frame: UInt32)] = []
@@ -100,7 +100,7 @@ final class SQLiteLog {
             let checksumMatches = sum.matches(in: frame, at: 16)
             let saltMatches = self.hasCurrentSalt(frame)
             guard checksumMatches, saltMatches, page > 0 else {
-                // Neither is right: what an earlier round has left there.
+                // If neither checksum nor salt matches, the frame is left over from before a WAL reset, not corrupt.
                 if checksumMatches || saltMatches { broken = number }
                 isAtEnd = false
                 return false
@@ -132,7 +132,7 @@ final class SQLiteLog {
                 "\(lost), but had \(indexed) complete frames: SQLite would ignore everything after frame \(committed)"
             )
         } else if indexed == nil, isTruncated || commits > 1 {
-            // Whoever copied the files left the index behind: the crash of a server does not cut that much.
+            // There is no -shm file to compare with, but a server crash does not lose this much.
             corruption.losses.append(
                 "\(lost): SQLite would ignore everything after frame \(committed)")
         } else if broken != nil || !pending.isEmpty {
@@ -141,7 +141,7 @@ final class SQLiteLog {
         }
     }
 
-    /// How many transactions of this log end behind a broken frame.
+    /// Counts the commit frames with the current salt, from the corrupt frame on.
     private func commits(from broken: UInt64?) throws(CommandError) -> Int {
         guard let broken else { return 0 }
         var commits = 0
@@ -167,7 +167,7 @@ final class SQLiteLog {
         frame.loadUnaligned(fromByteOffset: 8, as: UInt64.self) == salt
     }
 
-    /// Passes whole frames on, until `body` returns false.
+    /// Calls `body` for each complete frame from `first` on, until it returns false.
     private func forEachFrame(
         from first: UInt64,
         _ body: (UInt64, UnsafeRawBufferPointer) throws(CommandError) -> Bool
@@ -188,9 +188,7 @@ final class SQLiteLog {
         }
     }
 
-    /// Where the newest version of a page lies in the file; nil if the log has none.
-    ///
-    /// Pages count from 1.
+    /// Returns the file offset of the newest version of a page (numbered from 1); nil if the WAL has none.
     func offset(ofPage page: UInt64) -> UInt64? {
         guard page > 0, page <= UInt64(newest.count) else { return nil }
         let frame = newest[Int(page) - 1]
@@ -199,7 +197,7 @@ final class SQLiteLog {
             + UInt64(Self.frameHeaderBytes)
     }
 
-    /// Writes the newest version of each page over a database.
+    /// Writes the newest version of each page into a database file.
     func apply(to database: ScratchFile) throws(CommandError) {
         let buffer = BoltBuffer()
         for page in 0..<UInt64(min(newest.count, Int(pageCount))) {
@@ -210,7 +208,6 @@ final class SQLiteLog {
     }
 }
 
-/// The sum that runs through a log.
 struct SQLiteLogChecksum {
     let isBigEndian: Bool
     private var first: UInt32 = 0
@@ -220,7 +217,7 @@ struct SQLiteLogChecksum {
         self.isBigEndian = isBigEndian
     }
 
-    /// Adds bytes, a multiple of eight.
+    /// Adds bytes, whose count must be a multiple of eight.
     mutating func update(_ bytes: UnsafeRawBufferPointer) {
         var (first, second) = (first, second)
         for position in stride(from: 0, to: bytes.count, by: 8) {
@@ -241,7 +238,6 @@ struct SQLiteLogChecksum {
 }
 
 extension UnsafeRawBufferPointer {
-    /// A number as SQLite's files have them.
     func bigEndianUInt32(at offset: Int) -> UInt32 {
         UInt32(bigEndian: loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }

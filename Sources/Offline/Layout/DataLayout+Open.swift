@@ -5,9 +5,9 @@ package import Member
 package import Storage
 
 extension DataLayout {
-    /// The disk to write with: what root creates goes to the owner of the data directory.
+    /// Returns a disk that, when running as root, gives new files the owner of the data directory.
     ///
-    /// - Parameter inheritsFromParent: whether a data directory that is missing gets the owner of the one above it.
+    /// - Parameter inheritsFromParent: whether a missing data directory takes the owner of its nearest ancestor.
     package func disk(skipsSync: Bool = false, inheritsFromParent: Bool = false) -> PosixDisk {
         var paths = [folder, member, root]
         while inheritsFromParent, let last = paths.last, last != ".", last != "/" {
@@ -26,9 +26,9 @@ extension DataLayout {
     /// Locks the store for a server, after creating its folder or upgrading the layout.
     ///
     /// - Parameters:
-    ///   - logFolder: where a new log is to lie; nil for the store's folder.
-    ///   - upgrades: false to keep, or begin with, layout 1.
-    ///   - report: gets what is worth a line in the log, and whether it is a warning.
+    ///   - logFolder: the directory for a new log; nil for the store's folder.
+    ///   - upgrades: false to keep layout 1, or to create a new store in it.
+    ///   - report: receives log messages, and whether each is a warning.
     package func open(
         logFolder: String?, on disk: PosixDisk, upgrades: Bool = true,
         report: (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
@@ -73,7 +73,7 @@ extension DataLayout {
         return directory
     }
 
-    /// Creates the store's folder; parents outside the data directory let any user through.
+    /// Creates the store's folder; missing parents of the data directory are created traversable by all users.
     func createFolders(for path: String, logFolder: String?, on disk: PosixDisk)
         throws(CommandError)
     {
@@ -87,7 +87,7 @@ extension DataLayout {
         }
     }
 
-    /// Writes the marker and the links, and leaves alone any name that somebody else has taken.
+    /// Writes the layout marker and the links, without replacing foreign files of the same names.
     func writeMarker(on disk: PosixDisk) throws(DiskError) {
         let found = try LayoutMarker(reading: markerPath)
         let wanted = LayoutMarker.current(mountedIn: mountedIn)
@@ -95,7 +95,8 @@ extension DataLayout {
             try disk.replace(markerPath, with: wanted.text)
         }
         for name in Self.linkNames {
-            // An older release would follow a link to the file that names a log elsewhere, and rewrite that log's mark.
+            // If `log` is a file that points to a log elsewhere, do not link it: an older release would follow the link
+            // and rewrite that log's mark.
             let isWanted = name != "log" || InputFile.isDirectory("\(newFolder)/log")
             if isWanted, try !Paths.exists("\(root)/\(name)") {
                 try Paths.link("\(root)/\(name)", to: "\(Self.storeSuffix)/\(name)", on: disk)
@@ -114,11 +115,11 @@ extension DataLayout {
 
     // MARK: commands
 
-    /// Locks the store of a stopped member in the layout that it has.
+    /// Locks the store of a stopped member without changing its layout.
     ///
     /// - Parameters:
     ///   - writes: false to leave every file as it is; that works on a read-only mount too.
-    ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
+    ///   - logFolder: the log directory given by `--wal-dir`; nil to use the location recorded in the store.
     func openStopped(writes: Bool, logFolder: String?) throws(CommandError) -> DataDirectory {
         try checkConsistent()
         let (directory, other) = try withStorageErrors(in: folder) { () throws(StorageError) in
@@ -155,13 +156,13 @@ extension DataLayout {
         guard !(hasOldStore && hasNewStore) else { throw .refused(duplicateText) }
     }
 
-    /// Begins a new store, for a restore or an import.
+    /// Starts a new store, for a restore or an import.
     ///
-    /// - Throws: `occupied` unless the directory is empty but for what Martlet leaves there without a store.
+    /// - Throws: `occupied` if the directory contains anything but files that Martlet leaves there without a store.
     package func beginStore(logFolder: String?) throws(CommandError) -> StoreBuilder {
         try checkConsistent()
         let disk = disk(inheritsFromParent: true)
-        // What an older release left unfinished is finished in its layout, and upgraded by the first start.
+        // An older release's unfinished store is completed in layout 1; the first start upgrades it.
         guard !hasOldStore else {
             return try StoreBuilder(path: root, logFolder: logFolder, disk: disk)
         }
@@ -179,7 +180,7 @@ extension DataLayout {
         return builder
     }
 
-    /// Throws what `beginStore` would for a directory that is in use, and changes nothing.
+    /// Throws the error that `beginStore` would throw for an occupied directory, without changing anything.
     package func checkUnoccupied() throws(CommandError) {
         try checkConsistent()
         let store = hasOldStore ? root : newFolder
@@ -201,7 +202,7 @@ extension DataLayout {
             let own = ["martlet", "snap.new", DataDirectory.lostAndFound]
             guard try Paths.names(in: member).allSatisfy(own.contains) else { return false }
         }
-        // A start that failed leaves these; beside the marker, other files belong to a data directory anyway.
+        // A failed start leaves these names. Once the layout marker exists, other files are tolerated too.
         let harmless = ["member", "LOCK", "fixtures", "identity.new", DataDirectory.lostAndFound]
         for name in try Paths.names(in: root) where !marker.isCurrent && !harmless.contains(name) {
             guard name == "log", try PathKind("\(root)/log") == .directory,

@@ -1,5 +1,5 @@
-// DataLayout+Survey.swift: what is on disk before a start, found without changing anything.
-// Belongs here: turning files into `StartFacts`. Never here: the decision (Member/Start), texts (StartRefusal+Text).
+// DataLayout+Survey.swift: inspects a data directory before a start, without changing it.
+// Belongs here: deriving `StartFacts`. Never here: the decision (Member/Start), messages (StartRefusal+Text.swift).
 
 package import Member
 internal import Storage
@@ -8,8 +8,7 @@ extension DataLayout {
     /// Classifies Martlet's and etcd's files.
     ///
     /// - Parameters:
-    ///   - etcd: etcd's files in this directory.
-    ///   - logFolder: where `--wal-dir` wants Martlet's log; nil for the data directory.
+    ///   - logFolder: the log directory given by `--wal-dir`; nil for the data directory.
     /// - Throws: if another process uses the directory, or the store and its log in `--wal-dir` do not belong together.
     package func survey(
         etcd: EtcdFiles, logFolder: String?
@@ -59,18 +58,18 @@ extension DataLayout {
         throw .refused("\(member) is a file, but must be the member's directory: move it away")
     }
 
-    /// What a directory without a store shows of an earlier one.
+    /// Looks for traces of an earlier store in a directory that has none now.
     private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(CommandError)
         -> StoreFinding
     {
         try withDiskErrors(of: root) { () throws(DiskError) in
             let names = try Paths.names(in: newFolder)
-            // A start that has not got an identity yet leaves the guard too.
+            // A first start that has no identity yet also leaves the `snap` guard file, so that is no sign of a store.
             guard !names.contains("NEW") else { return .none }
             guard !InputFile.isDirectory(etcd.snap) else { return .none }
             if try etcd.keptFolder() != nil || InputFile.isFile(etcd.snap) { return .deleted }
-            // With the marker, `member` was deleted as a whole: that is how etcd is reset. If etcd's WAL is left, it
-            // is the one from before the migration.
+            // If the marker remains, all of `member` was deleted, which is the usual way to reset etcd. Any etcd WAL
+            // that remains dates from before the migration.
             guard !marker.isCurrent else { return etcdState == .complete ? .deleted : .none }
             if try hasMigrationNote() || InputFile.isDirectory(etcd.oldKeptFolder) {
                 return .deleted

@@ -1,8 +1,8 @@
-// DataLayout.swift: where a member's state lies in the directory that --data-dir names.
+// DataLayout.swift: the location of a member's files within --data-dir.
 // Belongs here: the paths, and which layout a directory has. Never here: changing it (DataLayout+Open.swift).
 //
 // Layout 2 keeps everything below DATA/member, as etcd does, so that deleting, swapping, archiving or mounting that
-// folder means what it means with etcd:
+// folder has the same effect as with etcd:
 //
 //   DATA/member/martlet/    the store (`DataDirectory`)
 //   DATA/member/snap        a file, where etcd needs a directory (`EtcdFiles`)
@@ -15,7 +15,7 @@ internal import Member
 package import Settings
 internal import Storage
 
-/// A data directory as it is on disk; creating the value changes nothing.
+/// A description of a data directory on disk; creating the value changes no files.
 package struct DataLayout {
     /// The directory that `--data-dir` names.
     package let root: String
@@ -26,14 +26,14 @@ package struct DataLayout {
     let hasNewStore: Bool
 
     static let storeSuffix = "member/martlet"
-    /// Files that show that a store was at least begun in a folder.
+    /// Files that show that a folder has a store, possibly incomplete.
     private static let storeFileNames = [
         "db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED",
     ]
 
-    /// Looks at a directory, which need not exist.
+    /// Inspects a directory, which need not exist.
     ///
-    /// - Parameter path: the data directory; the folder of its store stands for it too.
+    /// - Parameter path: the data directory, or its `member` or `member/martlet` subdirectory.
     package init(_ path: String) throws(CommandError) {
         let root = Self.root(of: DataDirectory.trimmed(path))
         self.root = root
@@ -53,7 +53,7 @@ package struct DataLayout {
         }
     }
 
-    /// The data directory that a path to `member` or `member/martlet` is a part of; otherwise the path itself.
+    /// Maps a path ending in `member` or `member/martlet` to its data directory; returns other paths unchanged.
     private static func root(of path: String) -> String {
         for suffix in [storeSuffix, "member"] where "/\(path)".hasSuffix("/\(suffix)") {
             let head = String(path.dropLast(suffix.count))
@@ -74,27 +74,27 @@ package struct DataLayout {
         }
     }
 
-    /// Whether a file says where the log of a store lies.
+    /// Whether a file is the pointer to a log that is stored in another directory.
     static func isLogMark(_ path: String) throws(DiskError) -> Bool {
         try OverlayDisk().text(of: path, bytesMax: 64).hasPrefix("martlet log ")
     }
 
     package var member: String { "\(root)/member" }
     var markerPath: String { "\(root)/identity" }
-    /// Where layout 2 has the store.
+    /// The store's folder in layout 2.
     package var newFolder: String { "\(root)/\(Self.storeSuffix)" }
     /// Where the store is now, or would be created.
     package var folder: String { hasOldStore ? root : newFolder }
 
-    /// Whether a store was at least begun here.
+    /// Whether the directory has a store, possibly incomplete.
     package var hasStore: Bool { hasOldStore || hasNewStore || marker.isMoving }
 
-    /// Whether a member was started here, and nothing of its folder is left.
+    /// Whether a member once ran here and its store's folder has been deleted.
     package var wasReset: Bool { marker.isCurrent && !InputFile.isDirectory(newFolder) }
 
-    /// Where `--wal-dir` wants a new log; nil for the store's folder.
+    /// Returns the directory that `--wal-dir` selects for a new log; nil for the store's folder.
     ///
-    /// DATA/log is the usual place of the log and asks for nothing, unless it is a disk of its own.
+    /// `--wal-dir=DATA/log` names the default location and is ignored, unless it is a separate mount.
     package func logFolder(for configuration: Configuration) -> String? {
         let given = configuration.walDirectory
         guard configuration.logFolder == nil, !given.isEmpty, !hasOldStore,
@@ -107,12 +107,12 @@ package struct DataLayout {
     /// Whether `member` is on another mount than the data directory.
     package var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
 
-    /// What the marker is to record of that.
+    /// The marker's `mountedIn` value: DATA's inode if `member` is a separate mount, otherwise nil.
     var mountedIn: UInt64? { isMemberMounted ? Paths.inode(of: root) : nil }
 
     /// Whether `member` is a dangling link, or was on a volume that is not mounted now.
     ///
-    /// Files below the mount point may be stale. In a copy of the data directory they are the ones that were copied.
+    /// Files under an unmounted mount point may be stale. In a copy of DATA (another inode), they are the real data.
     var isUnmounted: Bool {
         if Paths.resolved(member) == nil, Paths.isLink(member) { return true }
         guard let inode = marker.mountedIn, !isMemberMounted else { return false }
@@ -120,14 +120,14 @@ package struct DataLayout {
             || !(hasNewStore || InputFile.isDirectory("\(member)/snap"))
     }
 
-    /// Whether `member` is the note that layout 1 left in its place after a migration.
+    /// Whether `member` is the text file that replaced etcd's directory after a migration in layout 1.
     func hasMigrationNote() throws(DiskError) -> Bool {
         guard try PathKind(member).isFile else { return false }
         return try OverlayDisk().text(of: member, bytesMax: 64).hasPrefix("Martlet has taken over")
     }
 }
 
-/// Runs file operations in a data directory, which an error then names.
+/// Runs file operations and wraps any error with the data directory's path.
 func withDiskErrors<Result>(
     of directory: String, _ body: () throws(DiskError) -> Result
 ) throws(CommandError) -> Result {

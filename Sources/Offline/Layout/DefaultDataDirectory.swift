@@ -1,16 +1,16 @@
-// DefaultDataDirectory.swift: the data directory of a member that was given none.
-// Belongs here: the choice between NAME.martlet and etcd's NAME.etcd. Never here: what lies in them.
+// DefaultDataDirectory.swift: the data directory to use when --data-dir is not given.
+// Belongs here: the choice between NAME.martlet and etcd's NAME.etcd. Never here: their contents.
 
 package import Settings
 
-/// Chooses a directory without `--data-dir`.
 package enum DefaultDataDirectory {
     /// The directory to use.
     ///
-    /// NAME.etcd is often an empty volume that only etcd's default would fill. A store in NAME.martlet comes first.
+    /// NAME.martlet wins if it has a store. Otherwise an existing NAME.etcd is used, since it is often a mounted
+    /// volume.
     /// - Parameters:
     ///   - isCalledEtcd: whether the program runs under etcd's name.
-    ///   - isForNewStore: whether a command is to create a store, which it can't do over data in NAME.etcd.
+    ///   - isForNewStore: whether a command will create a store, which must not overwrite etcd's data in NAME.etcd.
     package static func path(
         _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
     ) throws(CommandError) -> String {

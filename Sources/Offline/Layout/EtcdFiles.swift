@@ -9,10 +9,9 @@
 internal import Member
 package import Storage
 
-/// etcd's side of a data directory.
 package struct EtcdFiles {
     private let layout: DataLayout
-    /// What `--wal-dir` says; empty if it is not given.
+    /// The value of `--wal-dir`; empty if it is not given.
     private let walDirectory: String
 
     package init(_ layout: DataLayout, walDirectory: String) {
@@ -36,11 +35,11 @@ package struct EtcdFiles {
         try Paths.names(in: folder).filter { EtcdLogFile.numbers(ofName: $0) != nil }
     }
 
-    // MARK: what is there
+    // MARK: inspection
 
-    /// Classifies the files, short of comparing them with a store.
+    /// Classifies etcd's files, without comparing their content with a Martlet store.
     ///
-    /// - Parameter besideStore: whether Martlet has a store here; a WAL alone is then the one that it was made of.
+    /// - Parameter besideStore: whether Martlet has a store here; if so, a lone WAL is a leftover of the migration.
     func state(besideStore: Bool) throws(CommandError) -> EtcdFinding {
         let state = try withDiskErrors(of: layout.root) { () throws(DiskError) in
             try stateByNames(besideStore: besideStore)
@@ -88,7 +87,7 @@ package struct EtcdFiles {
             logFolder: try withDiskErrors(of: layout.root) { () throws(DiskError) in try walFolder() })
     }
 
-    /// Reads etcd's data, which has to be `complete`; etcd can't start as long as the result lives.
+    /// Opens etcd's data, whose state must be `complete`, and locks etcd out for the lifetime of the result.
     package func open() throws(CommandError) -> EtcdMember {
         let directory = try directory()
         let member = try EtcdMember(directory, disk: PosixDisk())
@@ -113,7 +112,7 @@ package struct EtcdFiles {
         return count
     }
 
-    /// Where etcd's `snap` was moved last; nil if it never was.
+    /// The path to which etcd's `snap` directory was most recently moved; nil if it never was.
     func keptFolder() throws(DiskError) -> String? {
         let count = try keptCount()
         return count > 0 ? keptPath(count) : nil
@@ -121,7 +120,7 @@ package struct EtcdFiles {
 
     /// Moves etcd's database aside, if there is one, and writes the guard in its place.
     ///
-    /// - Returns: the command that rolls back to etcd; nil if nothing was moved now.
+    /// - Returns: the shell command that rolls back to etcd; nil if this call moved nothing.
     @discardableResult
     package func moveAside(on disk: any Disk) throws(DiskError) -> String? {
         let hasSnap = InputFile.isDirectory(snap)
@@ -134,9 +133,9 @@ package struct EtcdFiles {
         return hasSnap ? try rollbackCommand(in: layout.member) : nil
     }
 
-    /// Replaces the note that layout 1 left in place of `member` with a folder that has the guard.
+    /// Replaces the text file `member`, left by a migration in layout 1, with a directory that contains the guard.
     ///
-    /// The two are swapped in one step where possible: without either, etcd would start empty.
+    /// The swap is atomic where possible: if `member` were briefly missing, etcd could start with an empty store.
     func replaceMigrationNote(on disk: PosixDisk) throws(DiskError) {
         let scratch = "\(layout.member).martlet-new"
         guard try layout.hasMigrationNote() else { return }
@@ -151,7 +150,7 @@ package struct EtcdFiles {
         try disk.syncDirectory(layout.root)
     }
 
-    /// - Parameter member: how the command names that folder.
+    /// - Parameter member: the path of the `member` directory as it should appear in the command.
     private func rollbackCommand(in member: String) throws(DiskError) -> String? {
         let snap = "\(member)/snap".shellWord
         if let kept = try keptFolder() {

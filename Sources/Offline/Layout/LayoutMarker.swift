@@ -6,7 +6,6 @@
 internal import Member
 internal import Storage
 
-/// What DATA/identity holds.
 package enum LayoutMarker: Equatable {
     case missing
     /// The identity of a store in layout 1.
@@ -17,7 +16,7 @@ package enum LayoutMarker: Equatable {
     case current(mountedIn: UInt64?)
     /// A layout of a later release.
     case newer
-    /// Somebody else's file, or a corrupt identity.
+    /// A foreign file, or a corrupt identity.
     case unknown
 
     private static let prefix = "martlet layout "
@@ -40,12 +39,11 @@ package enum LayoutMarker: Equatable {
         }
     }
 
-    /// Whether it says that the store is below DATA/member.
     var isCurrent: Bool { if case .current = self { true } else { false } }
 
     var isMoving: Bool { if case .moving = self { true } else { false } }
 
-    /// If `member` was on another mount, the inode of DATA at that time, which tells DATA from a copy of it.
+    /// If `member` was a separate mount, the inode that DATA had then, which distinguishes DATA from a copy.
     var mountedIn: UInt64? {
         switch self {
         case .moving(let inode), .current(let inode): inode
@@ -57,7 +55,6 @@ package enum LayoutMarker: Equatable {
         "\(Self.prefix)2" + (isMoving ? " moving" : "") + (mountedIn.map { " mounted \($0)" } ?? "")
     }
 
-    /// The file's text.
     var text: String {
         """
         \(firstLine)

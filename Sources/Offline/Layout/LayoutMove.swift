@@ -7,7 +7,6 @@
 internal import Member
 package import Storage
 
-/// An upgrade or downgrade of a data directory's layout.
 package struct LayoutMove {
     private let layout: DataLayout
     private let disk: PosixDisk
@@ -15,7 +14,7 @@ package struct LayoutMove {
     private var folder: String { layout.newFolder }
     private var parkedIdentity: String { "\(folder)/identity.moving" }
 
-    /// What layout 1 has in DATA besides the identity, the database and the log.
+    /// The files that layout 1 keeps in DATA besides the identity, the database and the log.
     private static let smallNames = [
         "takeover", "member.v2", "REFUSED", "REMOVED", "FORCED", "UNFINISHED", "NEW",
     ]
@@ -30,7 +29,7 @@ package struct LayoutMove {
 
     /// Moves the store from DATA to DATA/member/martlet; the marker says "moving" until the store is opened.
     func upgrade() throws(CommandError) {
-        // Only an older release that was started on the half-filled folder leaves both.
+        // Both files exist only if an older release was started on the partially moved folder.
         guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
             throw .refused(
                 "another store was created in \(folder) while the one in \(root) was being moved there. Nothing was "
@@ -76,7 +75,7 @@ package struct LayoutMove {
 
     private func moveForward() throws(DiskError) {
         let hasIdentity = try Paths.exists(parkedIdentity)
-        // Without these, a file named db is somebody else's.
+        // Without an identity or db.meta, a file named db is not Martlet's.
         let hasDatabase =
             hasIdentity || [root, folder].contains { InputFile.isFile("\($0)/db.meta") }
         let images = try disk.list(root).filter(MigrationFiles.isImage)
@@ -99,7 +98,7 @@ package struct LayoutMove {
         guard kind.isLink || (kind == .directory && Paths.areOnDifferentMounts(source, root)) else {
             return try move(name, from: root, to: folder)
         }
-        // The operator has put it on another disk: it stays there.
+        // The operator linked or mounted this path elsewhere, so link to it instead of moving it.
         guard try !Paths.exists(target) else { return }
         let base = try PathKind(layout.member).isLink ? Paths.resolved(root) ?? root : "../.."
         try Paths.link(target, to: "\(base)/\(name)", on: disk)
@@ -140,7 +139,7 @@ package struct LayoutMove {
         }
     }
 
-    /// The files that move back.
+    /// The files that a downgrade moves to DATA.
     private func storeNames() throws(DiskError) -> [String] {
         try disk.list(folder).filter { $0 != "LOCK" && !$0.hasPrefix("identity") }
     }
@@ -192,11 +191,11 @@ package struct LayoutMove {
 
     // MARK: files
 
-    /// Moves a file, or Martlet's files in a directory; others stay where they are.
+    /// Moves a file, or Martlet's files in a directory; foreign files stay in place.
     private func move(_ name: String, from: String, to: String) throws(DiskError) {
         let (source, target) = ("\(from)/\(name)", "\(to)/\(name)")
         guard try PathKind(source) == .directory else {
-            // An older release that was refused leaves an empty log directory.
+            // An older release that failed to start here leaves an empty log directory.
             Paths.removeIfEmpty(target)
             guard Paths.areOnDifferentMounts(from, to) else {
                 return try disk.rename(source, to: target)

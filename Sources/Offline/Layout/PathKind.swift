@@ -1,18 +1,18 @@
-// PathKind.swift: what a path names, links, mount points and parent directories.
-// Belongs here: the system calls that the Disk seam has no need of. Never here: names in a data directory.
+// PathKind.swift: file types, links, mount points and parent directories.
+// Belongs here: system calls that the `Disk` protocol does not need. Never here: names in a data directory.
 
 internal import Glibc
 internal import Member
 package import Storage
 
-/// What a path names, without following a link at its end.
+/// The type of file at a path, without following a final symbolic link.
 package enum PathKind: Equatable {
     case missing
     case file(byteCount: UInt64)
     case directory
     case link(to: String)
 
-    /// Throws unless it can be told: a directory that is closed to this user must not pass for an empty one.
+    /// Throws if the type cannot be determined, so that an inaccessible directory is not mistaken for an empty one.
     package init(_ path: String) throws(DiskError) {
         var status = stat()
         guard lstat(path, &status) == 0 else {
@@ -38,7 +38,6 @@ package enum PathKind: Equatable {
     var isFile: Bool { if case .file = self { true } else { false } }
 }
 
-/// Operations on paths.
 enum Paths {
     static func exists(_ path: String) throws(DiskError) -> Bool { try PathKind(path) != .missing }
 
@@ -53,14 +52,14 @@ enum Paths {
         return try PosixDisk().list(path)
     }
 
-    /// The path without links; nil if it leads nowhere.
+    /// Resolves symbolic links; nil if the path does not exist.
     static func resolved(_ path: String) -> String? {
         guard let real = realpath(path, nil) else { return nil }
         defer { free(real) }
         return String(cString: real)
     }
 
-    /// The size of the file that a path leads to, and when it was written; nil if there is none.
+    /// The size and modification time (ns) of a regular file, following links; nil if there is no such file.
     static func status(ofFile path: String) -> (byteCount: UInt64, modified: Int)? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
@@ -68,7 +67,7 @@ enum Paths {
         return (UInt64(status.st_size), time.tv_sec &* 1_000_000_000 &+ time.tv_nsec)
     }
 
-    /// The inode that a path leads to; 0 if there is none.
+    /// The inode at a path, following links; 0 if the path does not exist.
     static func inode(of path: String) -> UInt64 {
         var status = stat()
         return stat(path, &status) == 0 ? UInt64(status.st_ino) : 0
@@ -76,13 +75,13 @@ enum Paths {
 
     /// Whether two directories are on different mounts, so that no file can be renamed from one to the other.
     ///
-    /// Device numbers would miss a bind mount. Linux compares the mounts before it looks at the last component, and
-    /// never renames ".".
+    /// Comparing device numbers would miss a bind mount, so this probes with rename(2). The probe is harmless: Linux
+    /// compares the mounts before it checks the last component, and never renames ".".
     static func areOnDifferentMounts(_ one: String, _ other: String) -> Bool {
         rename("\(one)/.", "\(other)/.") != 0 && errno == EXDEV
     }
 
-    /// Creates the missing directories above a path, so that any user can pass through them.
+    /// Creates the missing parent directories of a path, traversable by all users.
     static func createParents(of path: String, on disk: PosixDisk) throws(DiskError) {
         let parent = DataDirectory.parent(of: path)
         guard parent != ".", parent != "/", try !exists(parent) else { return }
@@ -93,7 +92,7 @@ enum Paths {
         }
     }
 
-    /// Creates a symbolic link.
+    /// Creates a symbolic link that belongs to the disk's owner.
     static func link(_ path: String, to target: String, on disk: PosixDisk) throws(DiskError) {
         guard symlink(target, path) == 0 else {
             throw DiskError(errno, path: path, operation: "symlink")
@@ -101,7 +100,6 @@ enum Paths {
         disk.owner?.changeOwner(path)
     }
 
-    /// Removes a directory if it is empty.
     static func removeIfEmpty(_ path: String) {
         _ = rmdir(path)
     }

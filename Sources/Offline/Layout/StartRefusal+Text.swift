@@ -1,4 +1,4 @@
-// StartRefusal+Text.swift: what an operator is told when the files on disk forbid a start.
+// StartRefusal+Text.swift: the error messages for a data directory whose contents prevent a start.
 // Belongs here: the evidence and the remedy for each refusal. Never here: the decision (Member/Start).
 
 package import Member
@@ -15,7 +15,7 @@ extension DataLayout {
             + "changed. Move \(member) away to use the first, or everything else in \(root) to use the second"
     }
 
-    /// The evidence that a peer gave against this store.
+    /// The recorded reason why a peer found this store superseded or diverged.
     private func supersession() -> String {
         do throws(StorageError) {
             return try DataDirectory(path: folder, disk: OverlayDisk()).supersession() ?? ""
@@ -24,9 +24,9 @@ extension DataLayout {
         }
     }
 
-    /// Names the evidence and the remedy.
+    /// Returns the message for a refusal, with its evidence and remedy.
     ///
-    /// - Parameter walDirectory: what `--wal-dir` says; empty if it is not given.
+    /// - Parameter walDirectory: the value of `--wal-dir`; empty if it is not given.
     package func text(of refusal: StartRefusal, walDirectory: String) -> String {
         let wal = walDirectory.isEmpty ? "\(member)/wal" : walDirectory
         let storePath = hasOldStore || !hasNewStore ? root : member

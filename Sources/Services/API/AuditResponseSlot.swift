@@ -1,36 +1,34 @@
-// AuditResponseSlot.swift: what a change was answered with, on its way from the services to the audit log.
-// Belongs here: where the answer is left, and what is read of it. Never here: the line (AuditRecord.swift).
-// A call remembers its request alone, and that will do: its end is told before `finish` returns, so what was left
-// last belongs to the call that ends.
+// AuditResponseSlot.swift: passes the response to a write from the services to the audit log.
+// Belongs here: storing and decoding that response. Never here: the audit log's format (AuditRecord.swift).
+// One slot suffices: a call is audited before its `finish` returns, so the last stored response is always its own.
 
 package import Etcd
 
-/// Where the services leave the answer to an audited change; one for all calls of an event loop.
+/// Holds the response to an audited write; shared by all calls of an event loop.
 package final class AuditResponseSlot {
     private var response: [UInt8] = []
 
     package init() {}
 
-    /// Leaves the answer of a call that ends now.
     func store(_ response: [UInt8]) { self.response = response }
 
-    /// What the call that ends was answered with; nil if it was not, or is no audited change.
+    /// Removes and decodes the finishing call's response; nil if the call failed or is not an audited write.
     package func take() -> AuditedResponse? {
         guard !response.isEmpty else { return nil }
         defer { response = [] }
         do throws(WireError) {
             return try AuditedResponse(decoding: response)
         } catch {
-            // Its client cannot read it either, and says so.
+            // The client cannot decode this response either, and reports the error.
             return nil
         }
     }
 }
 
-/// The answer to a change, as far as the audit log tells of it.
+/// The fields of a write's response that the audit log records.
 package struct AuditedResponse: WireDecodable {
     package var header = ResponseHeader.empty
-    /// Of a transaction; in other answers this number stands for something else.
+    /// Valid only for a transaction; in other responses field 2 has another meaning.
     package var succeeded = false
 
     package static var empty: Self { Self() }
@@ -47,9 +45,9 @@ package struct AuditedResponse: WireDecodable {
 }
 
 extension Method {
-    /// Whether its answer bears the revision at which it changed keys.
+    /// Whether the response header carries the revision at which the call changed keys.
     ///
-    /// Those of a lock and of a campaign do not: they come when it is their turn, long after their key was put.
+    /// Lock and Campaign respond only on acquisition, which may be long after their key was put.
     package var respondsWithWriteRevision: Bool {
         switch self {
         case .put, .deleteRange, .txn, .leaseRevoke, .unlock, .proclaim, .resign: true

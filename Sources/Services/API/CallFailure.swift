@@ -1,11 +1,10 @@
-// CallFailure.swift: why a call ends without its answer.
-// Belongs here: the status that its client gets. Never here: the texts of errors (ErrorMap.swift).
+// CallFailure.swift: the error with which a call fails.
+// Belongs here: the status that the client receives. Never here: error texts (ErrorMap.swift).
 
 package import Calls
 internal import Etcd
 internal import Storage
 
-/// Why a call ends without its answer.
 package struct CallFailure: Error, Equatable {
     package let status: RPCStatus
 
@@ -17,7 +16,7 @@ package struct CallFailure: Error, Equatable {
         status = error.status
     }
 
-    /// An error of the store that a read met: only what is known to be right is served.
+    /// Maps a storage error during a read to a status; data that may be wrong is never served.
     init(_ error: StorageError) {
         switch error {
         case .corrupt, .corruptPage: status = EtcdError.corrupt.status

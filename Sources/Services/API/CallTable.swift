@@ -1,23 +1,21 @@
 // CallTable.swift: the calls of one event loop that wait for the replica.
-// Belongs here: tickets and what to do with an answer. Never here: what was asked.
+// Belongs here: tickets, and how to deliver each response. Never here: the requests themselves.
 
 internal import Calls
 internal import Member
 
-/// Calls by ticket; confined to an event loop.
+/// Waiting calls by ticket; confined to an event loop.
 ///
-/// A slot is used again under another generation, so that an answer which comes after its call timed out
-/// meets nobody else's call.
+/// A reused slot gets a new generation, so a response that arrives after a timeout cannot match another call.
 struct CallTable {
-    /// What an answer is for.
+    /// How a response from the replica is delivered.
     enum Purpose {
-        /// The one response of a unary call.
         case unary
-        /// One of many responses of a stream, by the number of its question.
+        /// One response of a keepalive stream, identified by the number of its request.
         case stream(KeepAliveStream, requestNumber: Int)
-        /// The login behind a token of this secret, which only this member knows.
+        /// A login; the token is built from this secret, which only this member knows.
         case login(secret: String)
-        /// That a compaction has begun, whose client waits until rows up to this revision are gone.
+        /// A physical compaction, whose client waits until the rows up to this revision are removed.
         case compaction(revision: Int64)
     }
 
@@ -28,7 +26,7 @@ struct CallTable {
         var leaderlessPeriod: Int?
         var isProposal = false
         var deadline = Tick(milliseconds: 0)
-        /// Where the request is counted, and with how many bytes.
+        /// The connection against which the request and its `byteCount` are counted.
         var load: ConnectionLoad?
         var byteCount = 0
     }
@@ -41,16 +39,15 @@ struct CallTable {
         self.loop = loop
     }
 
-    /// Calls that wait.
     var count: Int { slots.count - free.count }
-    /// How many of them are keepalives.
     private(set) var keepAliveCount = 0
 
+    /// Registers a waiting call, and returns its ticket.
+    ///
     /// - Parameters:
-    ///   - leaderlessPeriod: of `SharedStatus`, before the request is handed over.
-    ///   - isProposal: whether operators count it if it fails for want of a leader or a quorum.
-    ///   - load: counts the request until the call waits no more. A client that hangs up does not end that: the
-    ///     request keeps its place.
+    ///   - leaderlessPeriod: `SharedStatus.leaderlessPeriod` before the request is submitted.
+    ///   - isProposal: whether a failure for lack of a leader or quorum counts in the metric of failed proposals.
+    ///   - load: counts the request until it leaves the table, even if its client disconnects earlier.
     ///   - byteCount: the request's encoded size.
     mutating func insert(
         _ call: any ServiceCall, _ purpose: Purpose, deadline: Tick, leaderlessPeriod: Int? = nil,
@@ -79,7 +76,7 @@ struct CallTable {
         return CallTicket(loop: loop, slot: slot, generation: slots[index].generation)
     }
 
-    /// The call of a ticket, which then waits no more; nil if it timed out.
+    /// Removes and returns the call of a ticket; nil if the call has timed out.
     mutating func take(
         _ ticket: CallTicket
     ) -> (call: any ServiceCall, purpose: Purpose, isProposal: Bool)? {
@@ -93,7 +90,7 @@ struct CallTable {
         return (call, purpose, isProposal)
     }
 
-    /// The calls whose time is over, which then wait no more, with what `insert` was told.
+    /// Removes and returns the calls whose deadline has passed.
     mutating func takeExpired(
         now: Tick
     ) -> [(call: any ServiceCall, purpose: Purpose, leaderlessPeriod: Int?, isProposal: Bool)] {
@@ -122,10 +119,10 @@ struct CallTable {
     }
 }
 
-/// A keep-alive stream: what it asked the replica, and whether the client is done.
+/// The pending requests of a keepalive stream, and whether its client has half-closed.
 ///
-/// The replica answers in any order, for some answers wait until this member knows of the end of a lease. The client
-/// gets those about one lease in the order of its requests (L3); those about others that live are not held up.
+/// The replica responds out of order, because some responses wait until this member has applied a lease's removal.
+/// Responses for one lease are delivered in request order (L3), and do not delay those for other leases.
 package final class KeepAliveStream {
     private struct Request {
         let lease: Int64
@@ -136,9 +133,9 @@ package final class KeepAliveStream {
     let call: any ServiceCall
     let load: ConnectionLoad
     var isHalfClosed = false
-    /// From the oldest on that the client has no answer to.
+    /// All requests since the oldest one whose response is not yet delivered.
     private var requests: [Request] = []
-    /// The number of the first of them.
+    /// The number of `requests[0]`.
     private var oldestNumber = 0
 
     init(call: any ServiceCall) {
@@ -147,17 +144,16 @@ package final class KeepAliveStream {
 
     deinit { load.keepAliveCount -= requests.count }
 
-    /// Questions since the oldest whose answer the client has yet to get.
     var pendingCount: Int { requests.count }
 
-    /// Notes a question; its number.
+    /// Records a request, and returns its number.
     func addRequest(_ lease: Int64) -> Int {
         requests.append(Request(lease: lease))
         load.keepAliveCount += 1
         return oldestNumber + requests.count - 1
     }
 
-    /// Takes an answer; returns what the client may have now.
+    /// Records a response, and returns the responses that can now be delivered in order.
     func complete(_ response: [UInt8], to requestNumber: Int) -> [[UInt8]] {
         let index = requestNumber - oldestNumber
         let lease = requests[index].lease

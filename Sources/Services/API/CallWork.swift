@@ -1,21 +1,20 @@
-// CallWork.swift: what a call is doing, for whoever has to hear that its client is gone, or silent, or reads again.
-// Belongs here: the list. Never here: what follows for each (RequestRouter.swift).
+// CallWork.swift: the operation to notify when a call's client cancels, half-closes or resumes reading.
+// Belongs here: the kinds of operations. Never here: handling those events (RequestRouter.swift).
 
 internal import Etcd
 
-/// What a call is doing, as far as the services keep it with the call.
+/// The state that the services attach to a call.
 package enum CallWork {
-    /// Nothing that its end, or its client, concerns.
     case none
     case watch(WatchStream)
     case keepAlive(KeepAliveStream)
     case read(LongRead)
     case query(QueryOperation)
-    /// Waits to be the oldest key: for a lock, or to lead.
+    /// A Lock or Campaign call that waits for its key to become the oldest.
     case queue(KeyQueue)
     case observation(LeaderObservation)
     case hashing(HashingSlot)
-    /// Changes something, and leaves its answer for the audit log.
+    /// An audited write, whose response is stored for the audit log.
     case change(AuditResponseSlot)
 
     package var isNone: Bool {

@@ -1,39 +1,38 @@
-// ClientCall.swift: what is measured and noted of a call, whoever carries it.
-// Belongs here: the list. Never here: carriers (gRPC, the JSON gateway).
+// ClientCall.swift: the properties of a call that metrics and the audit log use, for any transport.
+// Belongs here: the protocol. Never here: its implementations (gRPC, the JSON gateway).
 
 package import Calls
 
-/// A call of a client, whose time is measured and which the audit log tells of.
+/// A call from an external client, which is timed and audited.
 package protocol ClientCall: ServiceCall {
-    /// When it began, in nanoseconds of the monotonic clock.
+    /// When the call started, in nanoseconds of the monotonic clock.
     var startNanoseconds: Int64 { get }
-    /// Where the client is.
     var remoteAddress: String { get }
-    /// The common name of the client's certificate, if it showed one.
+    /// The common name of the client's certificate; nil if the client presented none.
     var certificateCommonName: String? { get }
-    /// The user who made it, once somebody asked.
+    /// The calling user; nil until the name has been looked up.
     var user: String? { get set }
-    /// The last message that is remembered until the call ends.
+    /// The latest request message, if it is retained until the call finishes.
     var lastMessage: [UInt8] { get set }
-    /// Bytes of messages that came from the client, in their wire form.
+    /// The encoded size of all messages received from the client.
     var receivedBytes: Int { get }
-    /// Bytes of messages for the client, in their wire form.
+    /// The encoded size of all messages sent to the client.
     var sentBytes: Int { get }
-    /// How the call ended; nil before its end is decided.
+    /// Nil while the call is in progress.
     var finalStatus: RPCStatus? { get }
 }
 
 extension ServiceCall {
-    /// Whether it removes the key of a canceled lock or campaign, which would block others if it were refused.
+    /// Whether the call deletes the key of a canceled Lock or Campaign; refusing it would block other waiters.
     var isCleanup: Bool { (self as? InnerCall)?.isAwaited == false }
 
-    /// Where its client is, for the log.
+    /// The client's address, for logging.
     var address: String {
         if let watch = self as? InnerWatch { return watch.outer.address }
         return (self as? InnerCall)?.remoteAddress ?? (self as? any ClientCall)?.remoteAddress ?? ""
     }
 
-    /// Where its client is, without the port; empty for one that no client made over a connection.
+    /// The client's address without the port; empty if the call did not arrive over a connection.
     var host: String {
         let address = address
         guard let colon = address.lastIndex(of: ":") else { return address }

@@ -1,13 +1,11 @@
-// ClusterService.swift: the Cluster service: what is left once a request is decoded.
-// Belongs here: URLs of a request, the list of members. Never here: whether a change is allowed
-// (Executor+Cluster).
+// ClusterService.swift: the handlers of the Cluster service.
+// Belongs here: validating URLs, listing members. Never here: whether a change is allowed (Executor+Cluster.swift).
 // Source: Rules.md K1, K2, K7; etcd's rpctypes/error.go, ErrGRPCMemberBadURLs.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// The members, as far as clients ask about them.
 final class ClusterService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -27,7 +25,7 @@ final class ClusterService {
         ]
     }
 
-    /// Lists the members, as this member knows them unless the client wants a quorum to agree (K1).
+    /// Lists the members from local state, after a read index if the request is linearizable (K1).
     private func list(
         _ call: any ServiceCall, _ request: MemberListRequest
     ) throws(CallFailure) {
@@ -64,15 +62,15 @@ final class ClusterService {
         try replicaClient.submit(call, .memberUpdate(request), message.count)
     }
 
-    /// The URLs of a member, checked, sorted and each once: they are compared as they are stored.
+    /// Validates, sorts and deduplicates peer URLs, because they are compared in their stored form.
     ///
-    /// etcd does not check those of an update; nobody can dial what it then stores.
+    /// etcd does not validate the URLs of an update, and so can store URLs that cannot be dialed.
     private static func peerURLs(_ texts: [String]) throws(CallFailure) -> [String] {
         guard !texts.isEmpty else { throw CallFailure(.memberBadURLs) }
         do throws(ValueError) {
             var urls = Set<String>()
             for text in texts {
-                // A list that holds one would take a comma for the end of a URL.
+                // In a comma-separated list, a URL with a comma would be read as two.
                 guard !text.contains(",") else { throw ValueError(expected: "one URL") }
                 urls.insert(try EndpointURL(text).description)
             }

@@ -6,29 +6,29 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// A HashKV under way on one reader, inside its transaction.
+/// A HashKV in progress, within one transaction of one reader.
 final class HashOperation {
     private static let changesPerStep = 5_000
 
     private let reader: KeyReader
     private let state: StoreView
     private let revision: Int64
-    /// What the compaction at the asked revision has hashed; nil if that is not asked, or it could not.
+    /// The hash recorded by the compaction at the requested revision; nil if there is none.
     private let compaction: CompactionHash?
     private let cursor: ChangeCursor
-    /// Looks for a key that was alive at the revision; nil once that is known.
+    /// Searches for any key that was live at `revision`; nil once `hasLiveKeys` is known.
     private var live: RangeCursor?
     private var hasLiveKeys = false
-    /// How far the search that decides about the change under the cursor has come; nil if none was paused.
+    /// Where `isIncluded` paused its search for the change under the cursor; nil if no search is paused.
     private var searchPosition: PackedRevision?
     private var checksum = RunningChecksum()
     private let hasher = ChangeHasher()
 
-    /// Begins at the oldest change.
+    /// Starts at the oldest change.
     ///
     /// - Parameters:
-    ///   - revision: the last one that counts; 0 or less for the current one.
-    ///   - compaction: what the compaction at this revision has hashed: then the answer is what it was before.
+    ///   - revision: the last revision to include; 0 or less for the current one.
+    ///   - compaction: the hash recorded by the compaction at `revision`; gives the result from before that compaction.
     init(
         reader: KeyReader, state: StoreView, revision: Int64, compaction: CompactionHash? = nil
     ) throws(StorageError) {
@@ -45,7 +45,7 @@ final class HashOperation {
         Array("key".utf8).withUnsafeBytes { checksum.add($0) }
     }
 
-    /// What HashKV is answered by, at a revision that a client may ask for.
+    /// Creates the operation for a request whose revision has been validated.
     static func make(
         _ request: HashKVRequest, reader: KeyReader, state: StoreView
     ) throws(StorageError) -> HashOperation {
@@ -70,7 +70,7 @@ final class HashOperation {
             live.close()
             self.live = nil
         }
-        // A search that was paused is for the change under the cursor.
+        // If a search is paused, the cursor has to stay on the change that the search is for.
         try cursor.resume()
         for _ in 0..<Self.changesPerStep {
             if searchPosition == nil, try !cursor.next() { return finish() }
@@ -91,20 +91,20 @@ final class HashOperation {
         return true
     }
 
-    /// Ends the statements between two steps, of which the next has to follow in the same transaction.
+    /// Suspends the statements between two steps; the next step must run in the same transaction.
     func suspend() {
         live?.suspend()
         cursor.suspend()
     }
 
-    /// Frees the statements of a hash that is given up.
+    /// Frees the statements of a canceled operation.
     func close() {
         live?.close()
         cursor.close()
     }
 
-    // What a finished compaction would have removed does not count, whether it is gone yet or not; nil if the search
-    // for what replaced it was paused.
+    // Excludes changes that a finished compaction would remove, even if their rows still exist. Returns nil if the
+    // search for a newer version of the key was paused.
     private func isIncluded(
         _ position: PackedRevision, until bound: ReadBudget
     ) throws(StorageError) -> Bool? {
@@ -113,7 +113,7 @@ final class HashOperation {
             if ServerBug.hashCountsReplaced.isPlanted { return true }
         #endif
         guard cursor.record.isLive else { return false }
-        // etcd keeps what is alive at the asked revision; where nothing is, what was at the compacted one.
+        // etcd keeps the versions live at the requested revision or, if no key is live there, at the compacted one.
         let keepsRequested = hasLiveKeys || compaction != nil
         let kept = PackedRevision.last(of: keepsRequested ? revision : state.compacted)
         if searchPosition == nil { searchPosition = try reader.record(of: cursor.key)?.revision }
@@ -127,7 +127,6 @@ final class HashOperation {
         return found == position
     }
 
-    /// The whole answer.
     func response(_ context: LoopContext) -> [UInt8] {
         var writer = ProtoWriter()
         writer.hashKVResponse(

@@ -1,9 +1,9 @@
-// HealthService.swift: gRPC's own service for health checks.
+// HealthService.swift: the standard gRPC health service.
 // Belongs here: its three methods. Never here: /health (Server/HTTP). Source: Rules.md G16.
 
 internal import Etcd
 
-/// Whether this server serves: whoever gets an answer knows.
+/// Always reports the server as serving: being able to respond is the only check.
 final class HealthService {
     private let replicaClient: ReplicaClient
 
@@ -16,7 +16,7 @@ final class HealthService {
         ]
     }
 
-    /// How all services are: there is one entry, the server's.
+    /// Lists a single entry, which stands for the whole server.
     private func list(_ call: any ServiceCall) {
         var writer = ProtoWriter()
         writer.healthListResponse([("", .serving)])
@@ -32,7 +32,7 @@ final class HealthService {
         replicaClient.complete(call, writer.take())
     }
 
-    /// Says how a service is and stays open: as long as this process answers, that does not change.
+    /// Sends the status once and leaves the stream open: the status never changes while the process runs.
     private func watch(
         _ call: any ServiceCall, _ request: HealthCheckRequest
     ) throws(CallFailure) {

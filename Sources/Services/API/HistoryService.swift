@@ -5,7 +5,7 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// Answers whoever may read the keys that are asked about.
+/// Serves the change history of a key range to callers with read permission on that range.
 final class HistoryService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -46,7 +46,7 @@ final class HistoryService {
         }
     }
 
-    /// Whether the caller may take a snapshot, which shows as much as the archive.
+    /// Whether the caller may take a snapshot, which reveals the same data as the archive.
     private func isRoot(_ call: any ServiceCall) -> Bool {
         do throws(CallFailure) {
             try auth.check(.snapshot, call)

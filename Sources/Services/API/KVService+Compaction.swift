@@ -1,11 +1,11 @@
-// KVService+Compaction.swift: compactions whose callers wait until the rows are gone.
+// KVService+Compaction.swift: physical compactions, whose callers wait until the rows are removed.
 // Belongs here: the wait. Never here: removing rows (BackgroundWork.swift).
 // Source: Rules.md C4.
 //
-//   asked --(committed)--> accepted --(no row left in this member's published state)--> answered
+//   requested --(committed)--> accepted --(no row left in this member's published state)--> completed
 //
-// The replica's time limit ends with the commit. What follows needs no leader that stays: the next one goes on
-// with the same rows, and every member sees them go.
+// The request timeout applies only until the commit. The wait survives a leader change: the next leader continues the
+// removal, and every member applies it.
 
 internal import Etcd
 internal import Member
@@ -20,9 +20,9 @@ extension KVService {
             purpose: request.physical ? .compaction(revision: request.revision) : .unary)
     }
 
-    /// Gives an answer once this member has no row left that a compaction removes.
+    /// Responds once the compacted rows are gone from this member's state.
     ///
-    /// Without a leader nobody removes any: then the call ends as a stream would that needs one (G9).
+    /// Only a leader removes rows, so without one the call fails like a stream that requires a leader (G9).
     func respondWhenRowsRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
         leaderWatch.add(call)
         pollRowRemoval(call, revision: revision, message)
@@ -38,7 +38,7 @@ extension KVService {
         } catch {
             return replicaClient.end(call, error.status)
         }
-        // Under this alarm nobody removes any, until an operator ends it.
+        // No rows are removed until an operator clears the CORRUPT alarm.
         guard !context.status.isCorrupt else { return replicaClient.end(call, EtcdError.corrupt.status) }
         context.environment.after(milliseconds: Self.rowsPollMilliseconds) { [self] in
             pollRowRemoval(call, revision: revision, message)

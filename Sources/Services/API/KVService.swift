@@ -8,7 +8,7 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// Keys: reading them here, having the leader change them.
+/// Serves reads locally, and submits writes to the leader.
 final class KVService {
     let context: LoopContext
     let replicaClient: ReplicaClient
@@ -66,7 +66,7 @@ final class KVService {
         try reads.begin(read)
     }
 
-    /// Runs a read once the local state may serve it.
+    /// Runs a read once the local state is recent enough for it.
     private func whenReadable(
         _ call: any ServiceCall, isSerializable: Bool, _ read: @escaping ReadPacer.Read
     ) throws(CallFailure) {
@@ -76,7 +76,7 @@ final class KVService {
         try pacer.run(call, read)
     }
 
-    /// Streams a list in the order of its keys, all of one revision (R15).
+    /// Streams a range in key order, at a single revision (R15).
     private func rangeStream(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in
             try request.validate()
@@ -90,7 +90,7 @@ final class KVService {
         }
     }
 
-    /// Answers the commonest request, one key as it is now; false if it is not that.
+    /// The fast path for the current value of one key; returns false if the request needs the general path.
     private func rangeSingle(
         _ call: any ServiceCall, _ request: RangeRequest
     ) throws(CallFailure) -> Bool {
@@ -102,11 +102,11 @@ final class KVService {
         do throws(StorageError) {
             message = try request.key.withUnsafeBytes { (key) throws(StorageError) in
                 try context.store.readLiveKey(key) { state, record, value -> [UInt8]? in
-                    // Users changed just now: the longer way looks at them again.
+                    // Users or roles have just changed; the general path checks permissions again.
                     guard auth.isCurrent(state) else { return nil }
                     let returnedValue =
                         request.keysOnly ? UnsafeRawBufferPointer(rebasing: value[..<0]) : value
-                    // A long read waits for memory.
+                    // Fall back to a long read, which can wait for memory.
                     guard context.memory.admits(response: key.count + returnedValue.count) else {
                         return nil
                     }
@@ -126,10 +126,10 @@ final class KVService {
         return true
     }
 
-    /// The answer of a key that is not there; nil if it has come to be, or users changed just now.
+    /// The response for a missing key; nil if the key was just created, or users or roles just changed.
     ///
-    /// That needs a transaction, to tell at which revision it is so, but not to wait behind lists: kube-apiserver looks
-    /// at such keys to learn whether the server lives, and which revision is the newest.
+    /// A transaction is needed to learn the revision at which the key is missing. The read must not queue behind lists:
+    /// kube-apiserver reads such keys as a health check and to get the newest revision.
     private func missingKeyResponse(_ key: Bytes) throws(CallFailure) -> [UInt8]? {
         return try context.reading { (reader, state) throws(StorageError) in
             guard auth.isCurrent(state) else { return nil }
@@ -164,7 +164,7 @@ final class KVService {
         try replicaClient.submit(call, .put(request), message)
     }
 
-    // The quota, which raises an alarm, comes before the form of the request (P6).
+    // The quota check, which raises an alarm, takes precedence over request validation (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
         guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
         return context.status.bytesInUse + cost > quota

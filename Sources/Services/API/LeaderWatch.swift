@@ -1,12 +1,11 @@
-// LeaderWatch.swift: calls that want a leader, where there is none, or this member does not keep up with it.
-// Belongs here: what is refused then, and which streams end. Never here: whether it keeps up (Replica+Space.swift).
-// Source: Rules.md G9. Go's clients go on with another member when a watch ends as Unavailable; only told of no
-// leader they give it up.
+// LeaderWatch.swift: fails calls that require a leader when there is none, or when this member is stalled.
+// Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
+// Source: Rules.md G9. Go's client resumes a watch elsewhere after Unavailable, but abandons it after "no leader".
 
 internal import Etcd
 internal import Member
 
-/// The open streams of one event loop whose clients want to know when there is no leader; confined to it.
+/// Tracks the open streams of one event loop that require a leader; confined to that loop.
 final class LeaderWatch {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -21,20 +20,20 @@ final class LeaderWatch {
 
     func abandon() { calls = [] }
 
-    /// Whether there is a leader, or the last one is gone for less than an election timeout.
+    /// Whether there is a leader, or the last one was lost less than an election timeout ago.
     ///
-    /// Clients of a leader that died come here in just that moment, and Go's give a watch up for good when they are
-    /// told of no leader. etcd's members go on naming the dead one for that long.
+    /// A dead leader's clients reconnect in exactly that interval, and Go's client abandons a watch permanently after
+    /// "no leader". etcd's members keep reporting the dead leader for the same time.
     func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
-        // Go's clients want a leader for keep-alives, too, and those are passed on all the same.
+        // Go's client also requires a leader for keepalives, but a stalled member still forwards those.
         guard !status.isStalled || method == .leaseKeepAlive else { return false }
         return status.leader != 0
             || context.environment.now.since(status.leaderLost)
                 < context.limits.electionTimeoutMilliseconds
     }
 
-    /// Ends a call that needs a leader once there has been none for three election timeouts (G9).
+    /// Registers a call that is to fail after three election timeouts without a leader (G9).
     func add(_ call: any ServiceCall) {
         calls.append(call)
         guard !isCheckScheduled else { return }
@@ -47,12 +46,12 @@ final class LeaderWatch {
             [self] in
             for call in takeLeaderless() { replicaClient.end(call, EtcdError.noLeader.status) }
             isCheckScheduled = !calls.isEmpty
-            // Without calls nobody sees the leader come back from now on.
+            // The checks stop, so the leader's return would go unnoticed: reset `leaderlessSince`.
             if isCheckScheduled { scheduleCheck() } else { leaderlessSince = nil }
         }
     }
 
-    /// The streams to end: all, if there was no leader for too long.
+    /// Removes and returns all calls if there has been no leader for too long; otherwise returns none.
     private func takeLeaderless() -> [any ServiceCall] {
         calls.removeAll { !$0.isOpen }
         guard context.status.leader == 0 else {
@@ -70,10 +69,10 @@ final class LeaderWatch {
         return calls
     }
 
-    /// Ends all watches, now and while this member is stalled: they hear of nothing here.
+    /// Cancels all watches for as long as this member is stalled, because they would receive no events.
     ///
-    /// Those that come meanwhile go an election timeout later, not at once: a client that knows no other member would
-    /// come again without a pause.
+    /// New watches are canceled once per election timeout, so that a client with no other endpoint does not retry in a
+    /// tight loop.
     func endWatches() {
         guard context.status.isStalled else { return }
         for call in takeWatches() { replicaClient.end(call, EtcdError.noLeader.status) }
@@ -82,7 +81,7 @@ final class LeaderWatch {
         context.environment.after(milliseconds: pause) { [self] in endWatches() }
     }
 
-    /// Takes out all streams but those of keep-alives, to be ended whoever leads.
+    /// Removes and returns all streams except keepalive streams.
     private func takeWatches() -> [any ServiceCall] {
         let isWatch = { (call: any ServiceCall) in
             if case .keepAlive = call.work { false } else { true }

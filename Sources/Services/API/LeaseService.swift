@@ -1,5 +1,5 @@
-// LeaseService.swift: the Lease service: what is left once a request is decoded.
-// Belongs here: keep-alives that this loop answers, lists that this member answers. Never here: deadlines
+// LeaseService.swift: the handlers of the Lease service.
+// Belongs here: keepalives served by this event loop, lease lists served by this member. Never here: deadlines
 // (Member/Lease). Source: Rules.md L3, L5.
 
 internal import Calls
@@ -7,7 +7,6 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// The leases, as far as clients ask about them.
 final class LeaseService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -33,8 +32,8 @@ final class LeaseService {
         guard case .keepAlive(let stream) = call.work else {
             preconditionFailure("a keep-alive call without its stream")
         }
-        // Behind one that the replica has to answer, all go there: answers keep the order of requests. So do
-        // those that have to be checked against the lease's keys.
+        // Renew locally only if no earlier request is waiting for the replica, to keep responses in order, and only
+        // without auth, which requires a permission check on the lease's keys.
         if stream.pendingCount == 0, try !auth.isEnabled(),
             let ttl = context.status.sharedLeases.renew(request.id, now: context.environment.now)
         {
@@ -60,33 +59,33 @@ final class LeaseService {
             && stream.load.keepAliveCount >= context.limits.keepAlivesMax - replicaClient.keepAliveCount
     }
 
-    /// An answer of a keep-alive stream has come: the client gets what is its turn (L3).
+    /// Takes a keepalive response from the replica, and sends the responses that are next in order (L3).
     func deliverKeepAlive(_ stream: KeepAliveStream, _ bytes: [UInt8], to requestNumber: Int) {
         guard stream.call.isOpen else { return }
         for response in stream.complete(bytes, to: requestNumber) { stream.call.send(response) }
         if !isCongested(stream) { stream.call.resumeReceiving() }
     }
 
-    /// Ends a keep-alive stream whose client is done, once each of its messages has its answer.
+    /// Finishes a half-closed keepalive stream once every request has its response.
     func finishIfDrained(_ stream: KeepAliveStream) {
         guard stream.isHalfClosed, stream.pendingCount == 0, stream.call.isOpen else { return }
         stream.call.finish(.ok)
     }
 
-    /// Keep-alives of one stream that may wait for their answer; then flow control holds the client back.
+    /// Pending keepalives per stream at which flow control pauses the client.
     private static let keepAlivesPerStreamMax = 1000
 
-    /// Lists the leases as this member has them: that needs no quorum (L5).
+    /// Lists the leases from local state, without a quorum (L5).
     private func list(_ call: any ServiceCall) throws(CallFailure) {
         try reads.begin(.leases, for: call)
     }
 }
 
 extension LongReads {
-    /// The list as this member has it, or nil where it leads.
+    /// The lease list from local state; nil on the leader, where the replica responds.
     ///
-    /// Only a leader knows which ends first, so there the replica answers. Elsewhere they go by the time that was last
-    /// written down; followers of etcd have no order.
+    /// Only the leader knows the exact order of expiry. A follower sorts by the last persisted remaining TTL; etcd's
+    /// followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
         guard context.status.leader != context.identity.memberID else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()
@@ -97,7 +96,7 @@ extension LongReads {
         return writer.take()
     }
 
-    /// Ends a list of leases, or has the replica do so.
+    /// Completes a LeaseLeases call, or submits it to the replica if `list` is nil.
     func respondWithLeases(_ call: any ServiceCall, _ list: [UInt8]?, refusal: EtcdError?) {
         if let refusal { return replicaClient.end(call, refusal.status) }
         if let list {

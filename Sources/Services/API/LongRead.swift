@@ -5,27 +5,24 @@ internal import Calls
 package import Etcd
 internal import Member
 
-/// A read under way; confined to its event loop.
+/// A read in progress; confined to its event loop.
 package final class LongRead {
-    /// What is read.
     package enum Work {
         case range(RangeRequest)
         case rangeStream(RangeRequest)
         case hash(HashKVRequest)
         case snapshot(SnapshotFormat)
-        /// Which leases there are.
         case leases
     }
 
-    /// How far it is.
     enum Phase {
         /// Waits for a reader.
         case waiting
-        /// Works through rows inside a transaction.
+        /// Scans rows inside a transaction.
         case range(RangeOperation, LoopReader)
-        /// Sends a gathered answer: the parts of one message, or a stream of messages.
+        /// Sends a measured response, as parts of one message or as a stream of messages.
         ///
-        /// With a reader from the state it was gathered in, else from any that still has its rows.
+        /// The reader pins the state that was measured; if it is nil, rows are read from the newest state.
         case parts(RangeOperation, LoopReader?)
         case hash(HashOperation, LoopReader)
         case leases(LeaseKeyCheck, LoopReader)
@@ -39,19 +36,18 @@ package final class LongRead {
         didSet { if case .ended = phase { charge = nil } }
     }
     var isScheduled = false
-    /// What it holds while it is under way.
     var charge: MemoryCharge?
-    /// The bytes of a response in parts that are not sent yet, and whether none is.
+    /// The remaining bytes of a response that is sent in parts.
     var unsentBytes = 0
     var hasSentPart = false
     var isWaitingForMemory = false
-    /// When it began, or its client last took something of a snapshot or of an answer that is sent in parts.
+    /// When the read started, or last sent a part of its response or snapshot.
     var lastProgress = Tick(milliseconds: 0)
 
-    /// When its reader saw its state, in nanoseconds.
+    /// When the read got its reader.
     var openedNanoseconds: Int64 = 0
 
-    /// Whether the answer is a stream of messages.
+    /// Whether the response is a stream of messages.
     var isStream: Bool {
         if case .rangeStream = work { return true }
         return false
@@ -62,7 +58,7 @@ package final class LongRead {
         return false
     }
 
-    /// Whether the server asks for itself: nobody sees what is read.
+    /// Whether the server reads for its own use, so that no permission check is needed.
     let isInternal: Bool
 
     package init(call: any ServiceCall, work: Work, isInternal: Bool = false) {
@@ -71,18 +67,18 @@ package final class LongRead {
         self.isInternal = isInternal
     }
 
-    /// Whether its answer is being sent from the state it was gathered in.
+    /// Whether the response is being sent in parts from a pinned state.
     var hasReader: Bool {
         if case .parts(_, .some) = phase { return true }
         return false
     }
 
-    /// Whether its client has taken nothing for long.
+    /// Whether the client has stopped reading the response.
     func isStalled(now: Tick) -> Bool {
         now.since(lastProgress) > LongReadQueue.stallTimeoutMilliseconds
     }
 
-    /// Whether little can come of it, however much there is.
+    /// Whether the read needs little memory, regardless of the database's size.
     var isSmall: Bool {
         switch work {
         case .range(let request), .rangeStream(let request):
@@ -96,27 +92,27 @@ package final class LongRead {
     private static let smallLimit: Int64 = 1000
 }
 
-/// Reads that wait for a reader of their loop, first come first served.
+/// Reads that wait for a reader of their event loop, in FIFO order.
 struct LongReadQueue {
-    /// Beyond, reads are refused as too many.
+    /// The maximum queue length; further reads are refused as "too many requests".
     static let countMax = 1000
 
     /// `RouterLimits.partsHeldBytesMax`.
     private let heldBytesMax: Int
-    /// A client that takes nothing for so long, while others wait, loses its answer; in milliseconds.
+    /// A client that reads nothing for this long is stalled, and is canceled if other reads need its resources.
     static let stallTimeoutMilliseconds: UInt64 = 30_000
 
     /// How often a read that pins a state checks the memory of page versions, in milliseconds: writes may wait for it.
     static let checkMilliseconds: UInt64 = 100
-    /// Snapshots that run at once on a loop: each takes one of the store's places for readers.
+    /// The maximum of concurrent snapshots per event loop; each occupies a reader slot of the page store.
     static let snapshotsMax = 16
 
     private var reads: [LongRead] = []
-    /// Reads whose answers are being sent in parts.
+    /// Reads whose responses are being sent in parts.
     private var sending: [(read: LongRead, heldBytes: Int)] = []
     private var heldBytes = 0
     private(set) var snapshots: [LongRead] = []
-    /// For answers whose rows need not be read twice.
+    /// Memory for keeping encoded parts, so that their rows need not be read twice.
     let partsBudget: PartsBudget
 
     init(_ limits: RouterLimits) {
@@ -124,18 +120,17 @@ struct LongReadQueue {
         partsBudget = PartsBudget(bytesMax: limits.partsEncodedBytesMax)
     }
 
-    /// Whether a read may begin now.
     func admits(_ read: LongRead) -> Bool {
         heldBytes < heldBytesMax || read.isSmall || read.isSnapshot
     }
 
-    /// The next read that may begin.
+    /// Removes and returns the oldest read that may start.
     mutating func popAdmitted() -> LongRead? {
         guard let index = reads.firstIndex(where: admits) else { return nil }
         return reads.remove(at: index)
     }
 
-    /// Notes that an answer is being sent in parts.
+    /// Counts the memory of a response that is being sent in parts.
     mutating func beginSending(_ read: LongRead, _ operation: RangeOperation) {
         sending.append((read, operation.heldBytes))
         heldBytes += operation.heldBytes
@@ -150,17 +145,17 @@ struct LongReadQueue {
 
     mutating func endSnapshot(_ read: LongRead) { snapshots.removeAll { $0 === read } }
 
-    /// Whether a read waits for the memory of answers that are being sent.
+    /// Whether a queued read is blocked by the memory of responses that are being sent.
     var isWaitingForBytes: Bool {
         heldBytes >= heldBytesMax && reads.contains { !$0.isSmall }
     }
 
-    /// Of the answers that are being sent from a reader, the one whose client has taken nothing for the longest time.
+    /// Of the reads that send parts from a pinned state, the one that has gone longest without progress.
     var slowestWithReader: LongRead? {
         sending.lazy.map(\.read).filter(\.hasReader).min { $0.lastProgress < $1.lastProgress }
     }
 
-    /// False if too many wait.
+    /// Returns false if the queue is full.
     mutating func append(_ read: LongRead) -> Bool {
         guard reads.count < Self.countMax else { return false }
         reads.append(read)
@@ -171,7 +166,7 @@ struct LongReadQueue {
         reads.removeAll { $0 === read }
     }
 
-    /// Traps if bytes are counted that nobody sends.
+    /// Traps if `heldBytes` is negative or has leaked.
     func checkInvariants() {
         precondition(
             sending.isEmpty ? heldBytes == 0 : heldBytes >= 0,

@@ -1,6 +1,6 @@
-// LongReads+Snapshot.swift: a snapshot goes out as fast as its client takes it, and lasts no longer than memory allows.
-// Belongs here: its steps, back-pressure, giving it up. Never here: its bytes (SnapshotOperation.swift), who waits
-// for a place (LongRead.swift).
+// LongReads+Snapshot.swift: streams a snapshot at its client's pace, for as long as memory allows.
+// Belongs here: steps, back-pressure, cancellation. Never here: contents (SnapshotOperation.swift), the queue
+// (LongRead.swift).
 
 internal import Calls
 internal import Etcd
@@ -19,10 +19,10 @@ extension LongReads {
             context.store.report(error)
             throw CallFailure(error)
         }
-        // A token is ignored while v3 auth is off, so only a certificate can name a user of v2.
+        // Tokens are ignored while v3 auth is off, so only a certificate can identify a v2 user.
         let name = auth.settings.trustsCertificates ? call.credentials.commonName : nil
         let (view, isV2Open) = try context.reading { (keys, view) throws(StorageError) in
-            // etcd's format has no keys or users of v2.
+            // A snapshot in etcd's format contains no v2 keys or users.
             guard format == .sqlite else { return (view, true) }
             let refusal = try respondingV2 { () throws(V2Failure) in
                 let login = name.map { V2Login(name: $0.utf8Bytes, hash: []) }
@@ -39,7 +39,7 @@ extension LongReads {
         return operation
     }
 
-    /// Charges a snapshot, or refuses it at once: the downloads before it may take hours.
+    /// Reserves memory for a snapshot, or refuses it without queueing: the running downloads may take hours.
     func admit(snapshot read: LongRead) throws(CallFailure) {
         let bytes = context.limits.snapshotBytes
         func fits() -> Bool {
@@ -71,11 +71,11 @@ extension LongReads {
             + "certificate of a v2 user with the role root, or a scheduled backup (--martlet-backup-dir)"
     )
 
-    /// Reads a part and sends what the client has room for; comes again by itself, or once the client took something.
+    /// Reads a part and sends until the client's buffer is full; then reschedules itself.
     func advance(
         snapshot read: LongRead, _ operation: SnapshotOperation
     ) throws(StorageError) {
-        // `drained` brings it back.
+        // `RequestRouter.drained` resumes the snapshot.
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         guard context.memory.admits(response: 0) else {
             return waitForMemory(read) { [self] in context.memory.admits(response: 0) }
@@ -95,13 +95,13 @@ extension LongReads {
         read.call.finish(.ok)
     }
 
-    /// Checks periodically whether a snapshot may go on: its client alone decides how long it lasts.
+    /// Periodically cancels a snapshot that pins too much memory, because a slow client can prolong it without limit.
     func monitor(snapshot read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .snapshot(let operation) = read.phase else { return }
             let isStalled = read.isStalled(now: context.environment.now)
             let limit = context.limits.snapshotOverlayBytesMax
-            // Writes are slowed down for a snapshot that goes on, but not for one that does not.
+            // Writes may be throttled for a snapshot that makes progress, but not for a stalled one.
             if operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) {
                 context.note(.oldState, of: read.call)
                 return replicaClient.end(read.call, Self.snapshotTooSlow)
@@ -110,7 +110,6 @@ extension LongReads {
         }
     }
 
-    /// A snapshot whose client took it more slowly than memory allows.
     static let snapshotTooSlow = RPCStatus(
         .resourceExhausted,
         "the snapshot was read too slowly for the database's write rate: retry with a faster client or link"

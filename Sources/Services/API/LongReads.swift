@@ -1,7 +1,7 @@
-// LongReads.swift: reads in steps: between two of them every other call of the loop has its turn.
+// LongReads.swift: runs reads in steps, between which the event loop serves its other calls.
 // Belongs here: readers, steps, back-pressure.
 // Never here: what a step reads (Member/Range, HashOperation), snapshots (LongReads+Snapshot.swift).
-// Source: Rules.md R8, M6, M8. A large list starves nobody and is not held in memory.
+// Source: Rules.md R8, M6, M8. A large list neither starves other calls nor is held in memory.
 
 internal import Calls
 internal import Etcd
@@ -23,10 +23,10 @@ package final class LongReads {
         queue = LongReadQueue(context.limits)
     }
 
-    /// Forgets what waits: the loop has ended.
+    /// Drops the queued reads when the event loop has stopped.
     func abandon() { queue = LongReadQueue(context.limits) }
 
-    /// Begins a read of the local state, once other connections have had their turn.
+    /// Starts a read of the local state, subject to `ReadPacer`.
     func begin(_ work: LongRead.Work, for call: any ServiceCall) throws(CallFailure) {
         try pacer.run(call) { [self] () throws(CallFailure) in
             let read = LongRead(call: call, work: work)
@@ -35,7 +35,7 @@ package final class LongReads {
         }
     }
 
-    /// Begins a read, at once if a reader is free.
+    /// Starts a read, or queues it if no reader or memory is free.
     package func begin(_ read: LongRead) throws(CallFailure) {
         guard queue.admits(read) else { return try enqueue(read) }
         let reader: LoopReader?
@@ -60,10 +60,10 @@ package final class LongReads {
         guard queue.append(read) else { throw context.refusal(.requestRefused, of: read.call) }
     }
 
-    /// A reader for a read that begins; nil if all are at work.
+    /// Returns nil if all readers are busy.
     private func checkOut() throws(StorageError) -> LoopReader? {
         var reader = try context.store.checkOut()
-        // Nobody waits for somebody else's client.
+        // Take the reader from the slowest response in parts, so that a slow client cannot block new reads.
         if reader == nil, let slowest = queue.slowestWithReader {
             releaseReader(slowest)
             reader = try context.store.checkOut()
@@ -92,7 +92,7 @@ package final class LongReads {
         case .snapshot(let format):
             snapshot = try openSnapshot(format, for: read.call)
             try admit(snapshot: read)
-        // The server reads for itself.
+        // An internal read needs no permission check.
         case .range: break
         }
         do throws(StorageError) {
@@ -106,7 +106,7 @@ package final class LongReads {
                 read.phase = .leases(check, reader)
             case .snapshot:
                 guard let snapshot else { preconditionFailure("a snapshot that was not opened") }
-                // It has a connection of its own: it lasts as long as its client likes, and lists need this one.
+                // A snapshot can take very long, so it has its own connection; return this reader for lists.
                 checkIn(reader)
                 read.phase = .snapshot(snapshot)
                 queue.beginSnapshot(read)
@@ -119,8 +119,7 @@ package final class LongReads {
         }
     }
 
-    /// Checks periodically whether an answer in parts may go on, and keep its reader: its client alone decides how long
-    /// it lasts.
+    /// Periodically limits the reader and memory that a slow client can hold with a response in parts.
     private func monitor(parts read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .parts(_, let reader) = read.phase else { return }
@@ -128,7 +127,7 @@ package final class LongReads {
             if isStalled, queue.isWaitingForBytes {
                 return replicaClient.end(read.call, context.refusal(.slowClient, of: read.call).status)
             }
-            // Half of a snapshot's bound: no write is slowed down for what can go on without.
+            // Half of a snapshot's limit: this read can continue unpinned, so it must not throttle writes.
             let limit = context.limits.snapshotOverlayBytesMax / 2
             if let reader, isStalled || reader.isTooOld(overlayBytesMax: limit) {
                 releaseReader(read)
@@ -138,9 +137,9 @@ package final class LongReads {
         }
     }
 
-    /// Takes the reader of an answer in parts back, which goes on by the places of its rows.
+    /// Takes the reader away from a response in parts, which then finds its rows by revision in the newest state.
     ///
-    /// Only a compaction can end it then: one that takes a row which was overwritten since.
+    /// The response fails only if a compaction removes one of those rows, which must have been overwritten since.
     private func releaseReader(_ read: LongRead) {
         guard case .parts(let operation, let reader?) = read.phase else { return }
         read.phase = .parts(operation, nil)
@@ -178,7 +177,7 @@ package final class LongReads {
         read.phase = .hash(operation, reader)
     }
 
-    /// Whether history can be read at a revision (R8).
+    /// The error for a revision that is compacted or in the future; nil if the revision can be read (R8).
     static func refusal(_ revision: Int64, _ state: StoreView) -> EtcdError? {
         guard revision > 0 else { return nil }
         if revision > state.revision { return .futureRevision }
@@ -188,7 +187,7 @@ package final class LongReads {
         return revision < state.compacted ? .compacted : nil
     }
 
-    /// Does one step of a read, and comes again if there is more.
+    /// Runs one step of a read, and schedules the next if there is more to do.
     func advance(_ read: LongRead) {
         guard read.call.isOpen else { return end(read) }
         guard !pinsTooMuchMemory(read) else {
@@ -224,9 +223,9 @@ package final class LongReads {
         schedule(read)
     }
 
-    /// Whether the state that rows are still read from keeps more in memory than a snapshot may.
+    /// Whether a running scan pins more page versions than a snapshot may.
     ///
-    /// What the next checkpoint writes is there anyway.
+    /// Dirty pages do not count: they stay in memory until the next checkpoint anyway.
     private func pinsTooMuchMemory(_ read: LongRead) -> Bool {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader):
@@ -238,7 +237,7 @@ package final class LongReads {
         }
     }
 
-    // SQLite knows only that a page could not be read; the reader knows which.
+    // SQLite reports only that a page could not be read; the reader knows which page.
     private func underlyingError(_ error: StorageError, _ read: LongRead) -> StorageError {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader),
@@ -248,7 +247,7 @@ package final class LongReads {
         }
     }
 
-    /// Has it go on once the other connections have had their turn.
+    /// Schedules the read's next step, after the other connections have been served.
     func schedule(_ read: LongRead) {
         guard !read.isScheduled, !read.isWaitingForMemory else { return }
         switch read.phase {
@@ -272,7 +271,7 @@ package final class LongReads {
         switch progress {
         case .more:
             charge(read, bytes: operation.chargedBytes)
-            // Lists that each fit may not fit together.
+            // Lists that each fit in memory may exceed the budget together.
             guard operation.heldBytes > ClientMemory.smallBytesMax,
                 !context.memory.admits(response: 0)
             else { return }
@@ -294,7 +293,7 @@ package final class LongReads {
         case .parts(let total):
             recordMetrics(read)
             cacheCount(operation, reader.view)
-            // As long as the reader sees this state, no compaction takes a row away.
+            // Keeping the reader pins this state, so compaction cannot remove the remaining rows.
             read.phase = .parts(operation, reader)
             read.lastProgress = context.environment.now
             queue.beginSending(read, operation)
@@ -390,14 +389,14 @@ package final class LongReads {
         }
     }
 
-    /// A RangeResponse as the only message of a stream.
+    /// Wraps a RangeResponse as the only message of a RangeStream.
     private static func streamed(_ response: [UInt8]) -> [UInt8] {
         var writer = ProtoWriter()
         response.withUnsafeBytes { writer.bytes(1, $0, keepsDefault: true) }
         return writer.take()
     }
 
-    /// Ends a read whose call is gone.
+    /// Releases everything that a finished or canceled read holds.
     func end(_ read: LongRead) {
         switch read.phase {
         case .waiting:
@@ -428,11 +427,11 @@ package final class LongReads {
         admitNext()
     }
 
-    // Gives a freed reader to the next read, in a turn of its own.
+    // Gives a freed reader to the next queued read, in a separate step.
     private func admitNext() {
         guard let next = queue.popAdmitted() else { return }
         context.environment.step { [self] in
-            // Its client may have gone since: the reader is still free.
+            // If the client has left in the meantime, offer the reader to the next read.
             guard next.call.isOpen else { return admitNext() }
             do throws(CallFailure) {
                 try begin(next)
@@ -442,12 +441,11 @@ package final class LongReads {
         }
     }
 
-    /// A read in many steps that took longer than memory allows.
     static let readTooSlow = RPCStatus(
         .resourceExhausted,
         "the read took too long for the database's write rate: read less at a time, or retry later")
 
-    /// Reads up to this are not to blame for what is kept in memory.
+    /// A read that has run for less than this is never canceled for the memory that it pins.
     private static let shortReadMilliseconds: UInt64 = 500
 
     /// Unsent bytes of a call above which no more parts are produced.

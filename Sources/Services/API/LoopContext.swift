@@ -1,5 +1,5 @@
-// LoopContext.swift: what all services of one event loop work with, and their settings.
-// Belongs here: what belongs to no service. Never here: calls (ReplicaClient.swift), what a method does (the services).
+// LoopContext.swift: the state and settings that all services of one event loop share.
+// Belongs here: shared dependencies. Never here: waiting calls (ReplicaClient.swift), handlers (the services).
 
 package import Calls
 package import Etcd
@@ -7,7 +7,6 @@ package import Member
 package import Query
 package import Storage
 
-/// What the services of one loop share.
 package final class LoopContext {
     package let identity: Identity
     package let limits: RouterLimits
@@ -20,9 +19,10 @@ package final class LoopContext {
     let memory: MemoryAccount
     /// Reads that wait for memory for their responses.
     let memoryQueue: MemoryQueue
-    /// Gets an encoded `ClusterReport`, and passes it on in a later turn of this loop; nil where there is none.
+    /// Produces an encoded `ClusterReport`, and calls back in a later turn of this loop; nil if reports are
+    /// unsupported.
     package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
-    /// The cluster's id, as each answer of API v2 has it.
+    /// The cluster ID as text, which every API v2 response carries.
     package private(set) lazy var clusterIDText = identity.clusterID.idText
 
     package init(
@@ -43,14 +43,14 @@ package final class LoopContext {
         self.queries = queries
     }
 
-    /// A header at a revision (G4).
+    /// A response header for a revision (G4).
     func header(revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
             raftTerm: status.term)
     }
 
-    /// A header at the newest revision that is published here.
+    /// A response header for the newest revision published on this member.
     var newestHeader: ResponseHeader { header(revision: max(1, status.revision)) }
 
     /// Reads the store, reporting its errors.
@@ -66,7 +66,7 @@ package final class LoopContext {
     }
 }
 
-/// Settings of the front end.
+/// The settings of `RequestRouter` and the services.
 package struct RouterLimits: Sendable {
     /// `--max-request-bytes`.
     package var requestBytesMax: Int
@@ -76,31 +76,30 @@ package struct RouterLimits: Sendable {
     package var requestTimeoutMilliseconds: UInt64
     /// `--election-timeout`.
     package var electionTimeoutMilliseconds: UInt64
-    /// `--quota-backend-bytes`, as Status shows it.
+    /// `--quota-backend-bytes`, as Status reports it.
     package var quotaBytes: Int64?
-    /// How users prove who they are.
     package var auth: AuthSettings
-    /// Page versions in memory above which a snapshot with a slow client, or a read that takes long, is ended.
+    /// The bytes of pinned page versions above which a slow snapshot or long read is canceled.
     var snapshotOverlayBytesMax: Int
-    /// Bytes that answers sent in parts may hold; beyond, what is not small waits.
+    /// The memory that responses sent in parts may hold; above it, only small reads and snapshots start.
     ///
-    /// By default a list of ten million keys, or ten of a million.
+    /// The default suffices for one list of ten million keys, or ten lists of a million.
     var partsHeldBytesMax = 80 << 20
-    /// Bytes of such answers whose rows need not be read twice: by default four lists of 10,000 keys of 1 kB.
+    /// The memory for encoded parts, which saves reading rows twice; by default four lists of 10,000 keys of 1 kB.
     var partsEncodedBytesMax = 40 << 20
-    /// What one list may hold to order its rows.
+    /// The memory that one list may use to sort its rows.
     var listBytesMax = Int.max
     /// The maximum size of a response that cannot be sent in parts.
     var responseBytesMax = RangeLimits.unsplitResponseBytesMax
-    /// The waiting keepalives that the connections of one event loop share.
+    /// The maximum of pending keepalives, shared by all connections of one event loop.
     var keepAlivesMax = MemoryBudget().keepAlivesMax(loops: 1)
-    /// What a snapshot download is charged.
+    /// The memory charged for one snapshot download.
     var snapshotBytes = 0
     /// `--martlet-snapshot-format`.
     package var snapshotFormat: SnapshotFormat
     /// The directory or bucket of the continuous backup; empty for none.
     package var archiveLocation = ""
-    /// Shown by Status and /version.
+    /// Reported by Status and /version.
     package var version: String
 
     package init(
@@ -131,9 +130,9 @@ package struct RouterLimits: Sendable {
         keepAlivesMax = budget.keepAlivesMax(loops: loops)
     }
 
-    /// The greatest request message in its wire form (G12).
+    /// The maximum encoded size of a request message (G12).
     package var receiveMessageBytesMax: Int { requestBytesMax + 524_288 }
 
-    /// What etcd's proposal adds to a request: its own id and the tags around both (G12).
+    /// The bytes that etcd's proposal adds to a request: the proposal ID and the field tags (G12).
     static let proposalOverheadBytes = 21
 }

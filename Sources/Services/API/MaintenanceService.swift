@@ -1,4 +1,4 @@
-// MaintenanceService.swift: the Maintenance service: what is left once a request is decoded.
+// MaintenanceService.swift: the handlers of the Maintenance service.
 // Belongs here: short handlers. Never here: long reads (LongReads.swift), what a leader does (Replica).
 // Source: Rules.md M1, M5, M7-M10.
 
@@ -7,7 +7,6 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// What operators ask of one member.
 final class MaintenanceService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -79,7 +78,7 @@ final class MaintenanceService {
         }
     }
 
-    /// A hash that equal files, and only they, have in common (M7): that of all pages.
+    /// Responds with the hash of all pages, which is equal only for identical database files (M7).
     private func hash(_ call: any ServiceCall) throws(CallFailure) {
         let hash = context.status.databaseHash
         try auth.check(.hash, call)
@@ -94,9 +93,9 @@ final class MaintenanceService {
         try reads.begin(.hash(request), for: call)
     }
 
-    /// Sends the whole database, with all that was acknowledged before.
+    /// Streams the whole database, including every write acknowledged before the call.
     ///
-    /// Where nobody leads it is what this member has: without a quorum that may be all that can be saved.
+    /// Without a leader it streams the local state, which may be all that can be saved after a loss of quorum.
     private func snapshot(_ call: any ServiceCall, _ request: SnapshotRequest) throws(CallFailure) {
         let format = request.wantsSQLite ? .sqlite : context.limits.snapshotFormat
         let read = LongRead(call: call, work: .snapshot(format))
@@ -107,14 +106,14 @@ final class MaintenanceService {
         }
     }
 
-    /// Has a leader fill half-empty pages anew, for all members; that goes on after the answer (M5).
+    /// Asks the leader to defragment the database for all members, and responds without waiting for that (M5).
     private func defragment(_ call: any ServiceCall) {
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .defragment, byteCount: 0))
         replicaClient.complete(call, [])
     }
 
-    /// Moves leadership to another member; the answer comes when that one leads (M9).
+    /// Transfers leadership, and responds once the target is the leader (M9).
     private func moveLeader(
         _ call: any ServiceCall, _ request: MoveLeaderRequest
     ) throws(CallFailure) {
@@ -124,9 +123,7 @@ final class MaintenanceService {
         try replicaClient.submit(call, .moveLeader(to: request.targetID), 0)
     }
 
-    /// Says why the cluster cannot be made an older version's (M10).
-    ///
-    /// There is no older version of this server, and etcd cannot read its data: no target is valid.
+    /// Refuses every downgrade target, because etcd cannot read Martlet's data (M10).
     private func downgrade(
         _ call: any ServiceCall, _ request: DowngradeRequest
     ) throws(CallFailure) {
@@ -138,7 +135,7 @@ final class MaintenanceService {
                 && numbers.allSatisfy { !$0.isEmpty && UInt32($0) != nil }
             throw CallFailure(isVersion ? .invalidDowngradeVersion : .wrongDowngradeVersionFormat)
         case .cancel:
-            // There is none to cancel; etcd 3.6 writes that into its log, and the client hears of success.
+            // There is no downgrade to cancel; etcd 3.6 logs that, and still reports success to the client.
             var writer = ProtoWriter()
             writer.downgradeResponse(
                 context.header(revision: context.status.revision), version: Product.clusterVersion)

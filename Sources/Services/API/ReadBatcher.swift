@@ -1,43 +1,40 @@
-// ReadBatcher.swift: linearizable reads of one event loop that share their way to a read index.
-// Belongs here: which read joins which question. Never here: the index (Replica+Reads.swift), reading.
-// Source: Rules.md G7; thesis §6.4. Invariant: a read joins only a question asked after it came.
+// ReadBatcher.swift: lets the linearizable reads of one event loop share read index requests.
+// Belongs here: which read joins which request. Never here: getting the index (Replica+Reads.swift), reading.
+// Source: Rules.md G7; thesis §6.4. Invariant: a read joins only a request that the replica receives after it arrived.
 
 internal import Member
 
-/// Reads that wait until local state is known to be new enough; confined to an event loop.
+/// Reads that wait for a read index; confined to an event loop.
 ///
-/// A question for what comes in one turn; the replica gathers the questions of all loops (`Coalescer`).
+/// The reads of one turn share a request; the replica merges the requests of all loops (`Coalescer`).
 struct ReadBatcher {
-    /// A call that reads once it may.
     struct Read {
         let call: any ServiceCall
         let run: () -> Void
         let deadline: Tick
     }
 
-    /// No call has this slot, so answers for a question meet no call.
+    /// A slot that `CallTable` never uses, so a read index ticket cannot match a call.
     private static let slot = UInt32.max
 
-    /// Questions of a loop that may wait for their answer; the reads of later turns then share the next one.
+    /// The maximum of requests in flight per loop; further reads share the next request.
     static let requestsMax = 64
 
-    /// Reads that share a question.
+    /// Reads that share one read index request.
     private struct Group {
         let number: UInt32
-        /// In which the question is handed over, so that more may join it until then; nil while it waits for one to
-        /// be answered.
+        /// The turn in which the request is submitted and reads may still join; nil if it is not submitted yet.
         var turn: UInt64?
         var reads: [Read]
     }
 
     private let loop: Int32
-    /// In the order of asking.
+    /// The groups, oldest first.
     ///
-    /// A question stays until it is answered, and be it that nobody waits any more: so their number is bounded at
-    /// the replica, too, however long there is no leader.
+    /// A group stays until its response arrives, even if all its reads have expired. This bounds the requests queued at
+    /// the replica, however long there is no leader.
     private var groups: [Group] = []
     private var lastNumber: UInt32 = 0
-    /// Reads that wait.
     private(set) var count = 0
 
     init(loop: Int32) {
@@ -46,7 +43,7 @@ struct ReadBatcher {
 
     static func owns(_ ticket: CallTicket) -> Bool { ticket.slot == slot }
 
-    /// Adds a read; returns the ticket to ask under unless it joins others, or has to wait.
+    /// Adds a read; returns a ticket if the caller has to submit a new read index request.
     mutating func add(_ read: Read, turn: UInt64) -> CallTicket? {
         count += 1
         if let last = groups.indices.last, groups[last].turn ?? turn == turn {
@@ -58,7 +55,7 @@ struct ReadBatcher {
         return next(turn: turn)
     }
 
-    /// The ticket to ask under for the reads that wait for a question; nil if none do, or enough are asked.
+    /// The ticket for the group that is not yet submitted; nil if there is none, or too many requests are in flight.
     mutating func next(turn: UInt64) -> CallTicket? {
         guard let last = groups.indices.last, groups[last].turn == nil,
             groups.count <= Self.requestsMax
@@ -71,7 +68,7 @@ struct ReadBatcher {
         return CallTicket(loop: loop, slot: Self.slot, generation: groups[last].number)
     }
 
-    /// Takes the reads that a question was asked for.
+    /// Removes and returns the reads of a request.
     mutating func take(_ ticket: CallTicket) -> [Read] {
         guard let index = groups.firstIndex(where: { $0.number == ticket.generation }) else {
             return []
@@ -81,7 +78,7 @@ struct ReadBatcher {
         return ready
     }
 
-    /// The reads whose time is over, which then wait no more.
+    /// Removes and returns the reads whose deadline has passed.
     mutating func takeExpired(now: Tick) -> [Read] {
         guard count > 0 else { return [] }
         var expired: [Read] = []

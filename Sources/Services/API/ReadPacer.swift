@@ -1,6 +1,6 @@
 // ReadPacer.swift: keeps pipelined local reads from occupying their event loop or exhausting its memory.
-// Belongs here: their time, and those that wait. Never here: reads that wait for a read index (ReplicaClient.swift).
-// Why: beside keys of 1 MiB a lookup takes milliseconds, and one read from a socket may hold a thousand requests.
+// Belongs here: timing and postponing reads. Never here: reads that wait for a read index (ReplicaClient.swift).
+// Why: near keys of 1 MiB a lookup takes milliseconds, and one read from a socket may hold a thousand requests.
 
 internal import Calls
 internal import Etcd
@@ -25,15 +25,15 @@ final class ReadPacer {
         (self.context, self.replicaClient) = (context, replicaClient)
     }
 
-    /// Forgets what waits: the loop has ended.
+    /// Drops the postponed reads when the event loop has stopped.
     func abandon() {
         context.memory.charge(-waiting.count * Self.waitingReadBytes)
         waiting = []
     }
 
-    /// Runs a read at once; false if other connections need their turn first, and it has to be postponed.
+    /// Runs a read immediately; returns false, without running it, if other connections need their turn first.
     ///
-    /// A step resets the time at half of the limit, so reads are never postponed on a loop that is merely busy.
+    /// A reset of `busyMilliseconds` is scheduled at half of the limit, so ordinary load never postpones a read.
     @inline(__always)
     func runNow<Failure: Error>(_ read: () throws(Failure) -> Void) throws(Failure) -> Bool {
         guard busyMilliseconds < 2 * Self.stepMilliseconds else { return false }

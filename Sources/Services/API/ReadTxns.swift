@@ -1,13 +1,13 @@
-// ReadTxns.swift: transactions that only read, on this member's state.
-// Belongs here: which of them wait for a step of their loop. Never here: those that write (Executor+Txn.swift), single
-// ranges (KVService.swift). Source: Rules.md T4.
+// ReadTxns.swift: executes read-only transactions on this member's state.
+// Belongs here: queueing the expensive ones. Never here: transactions that write (Executor+Txn.swift), single ranges
+// (KVService.swift). Source: Rules.md T4.
 
 internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// Carries out the transactions of one event loop that change nothing.
+/// Executes the read-only transactions of one event loop.
 final class ReadTxns {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -25,9 +25,9 @@ final class ReadTxns {
 
     func abandon() { queue = ReadTxnQueue() }
 
-    /// Runs a transaction that only reads: at once, or in a step if it may take long.
+    /// Runs a read-only transaction immediately, or in a later step if it may take long.
     ///
-    /// A client may send a thousand together, and each may take as long as all others of the loop can wait.
+    /// A client may pipeline a thousand transactions, and a single one can use up a whole step.
     func begin(
         _ call: any ServiceCall, _ request: TxnRequest, _ byteCount: Int
     ) throws(CallFailure) {
@@ -41,7 +41,7 @@ final class ReadTxns {
         if queue.waiting.count == 1 { schedule() }
     }
 
-    /// As many as fit into one step: lists have theirs in between.
+    /// Runs as many queued transactions as fit into one step; lists get their steps in between.
     private func schedule() {
         context.environment.step { [self] in
             var (done, work) = (0, 0)
@@ -64,11 +64,10 @@ final class ReadTxns {
         }
     }
 
-    /// What a transaction costs that finds nothing, in steps of `KeyReader.work`.
+    /// The fixed cost of a transaction, in units of `KeyReader.work`.
     private static let workMin = 1_000
 
-    /// Runs a transaction that only reads, on local state (T4); returns what that has cost, in steps of
-    /// `KeyReader.work`.
+    /// Runs a read-only transaction on local state (T4); returns its cost in units of `KeyReader.work`.
     private func read(
         _ call: any ServiceCall, _ request: TxnRequest
     ) throws(CallFailure) -> Int {
@@ -129,7 +128,7 @@ final class ReadTxns {
 }
 
 extension TxnRequest {
-    /// Whether one that only reads may look at more than a few keys as they are now.
+    /// Whether a read-only transaction reads a range of keys or a past revision.
     fileprivate var mayTakeLong: Bool {
         compare.contains { !$0.rangeEnd.isEmpty }
             || (success + failure).contains {
@@ -140,7 +139,7 @@ extension TxnRequest {
 }
 
 extension TxnPath {
-    /// The operations of a transaction that has nothing but ranges.
+    /// The operation counts of a read-only transaction, for metrics.
     fileprivate func reads(of txn: TxnRequest) -> KeyOperations {
         let ranges = succeeded ? txn.success.count : txn.failure.count
         return KeyOperations(ranges: ranges, txns: ranges > 1 ? 1 : 0)
@@ -148,7 +147,7 @@ extension TxnPath {
 }
 
 extension TxnView {
-    /// Runs the ranges of a transaction that has nothing else.
+    /// Executes the chosen branch of a read-only transaction.
     func run(
         _ txn: TxnRequest, _ path: TxnPath, header: ResponseHeader
     ) throws(RequestFailure) -> [UInt8] {
@@ -163,17 +162,17 @@ extension TxnView {
     }
 }
 
-/// Transactions that only read, and wait for a step of their loop; first come first served.
+/// Read-only transactions that wait for a step of their event loop, in FIFO order.
 struct ReadTxnQueue {
     private(set) var waiting: [(call: any ServiceCall, request: TxnRequest, cost: Int)] = []
     private var byteCount = 0
 
-    /// Bytes of requests that may wait; beyond, they are refused as too many.
+    /// The capacity of the queue; further requests are refused as "too many requests".
     private static let bytesMax = 64 << 20
-    /// What a request takes up beside its bytes.
+    /// The memory that a queued request takes in addition to its encoded size.
     private static let overheadBytes = 1 << 10
 
-    /// Appends a request of `bytes` on the wire; false if too much waits.
+    /// Appends a request whose encoded size is `bytes`; returns false if the queue is full.
     mutating func add(_ call: any ServiceCall, _ request: TxnRequest, _ bytes: Int) -> Bool {
         let cost = bytes + Self.overheadBytes
         guard byteCount + cost <= Self.bytesMax else { return false }

@@ -10,22 +10,21 @@ internal import Member
 package final class ReplicaClient {
     private let context: LoopContext
     private let auth: LoopAuth
-    /// Told of each call that ended with an error, and of what it was doing: the carrier tells only of calls that the
-    /// client ended.
+    /// Called for each call that the server fails, because the transport reports only cancellations by the client.
     var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
     private var table: CallTable
     private var reads: ReadBatcher
-    /// The charge for the calls in both, which stay there even if their clients cancel them.
+    /// The memory charged for the calls in `table` and `reads`, which stay there even if their clients cancel.
     private var waitingBytes = 0
     private var isSweeping = false
-    /// When the newest question for a read index was asked.
+    /// When the newest read index request was submitted.
     private var readIndexRequestTime = Tick(milliseconds: 0)
-    /// Bytes of all whole answers so far.
+    /// The total size of all responses that `complete` has sent.
     private var respondedBytes = 0
 
     private static let sweepMilliseconds: UInt64 = 500
     private static let respondedBytesPerStep = 16 << 20
-    /// What a waiting call takes in these tables and in the replica's queues.
+    /// The memory that a waiting call takes in these tables and in the replica's queues.
     private static let waitingCallBytes = 1 << 10
 
     init(_ context: LoopContext, _ auth: LoopAuth) {
@@ -35,17 +34,16 @@ package final class ReplicaClient {
         reads = ReadBatcher(loop: context.loop)
     }
 
-    /// Forgets what waits, without a word to anybody: the loop has ended.
+    /// Drops all waiting calls without a response, when the event loop has stopped.
     func abandon() {
         table = CallTable(loop: context.loop)
         reads = ReadBatcher(loop: context.loop)
         chargeWaiting()
     }
 
-    /// The keepalives that wait for the replica.
     var keepAliveCount: Int { table.keepAliveCount }
 
-    // MARK: the end of a call
+    // MARK: finishing calls
 
     func complete(_ call: any ServiceCall, _ message: [UInt8]) {
         respondedBytes += message.count
@@ -78,7 +76,7 @@ package final class ReplicaClient {
         }
     }
 
-    /// Ends a call with an error, and what the services keep for it.
+    /// Finishes a call with a status, and cancels the work attached to it.
     func end(_ call: any ServiceCall, _ status: RPCStatus) {
         var work = CallWork.none
         if call.isOpen {
@@ -89,7 +87,7 @@ package final class ReplicaClient {
         onFailure(call, work)
     }
 
-    /// Does something for a call, whose error ends it.
+    /// Runs `body`, and fails the call if `body` throws.
     func attempt(_ call: any ServiceCall, _ body: () throws(CallFailure) -> Void) {
         do throws(CallFailure) {
             try body()
@@ -100,9 +98,9 @@ package final class ReplicaClient {
 
     // MARK: requests
 
-    /// Sends a request to the replica, whose answer ends the call.
+    /// Submits a request to the replica, whose response completes the call.
     ///
-    /// - Parameter message: the same in the bytes of its client, which go on to the leader as they are.
+    /// - Parameter message: the request as the client encoded it; forwarded to the leader unchanged.
     func submit(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ message: [UInt8],
         purpose: CallTable.Purpose = .unary
@@ -110,7 +108,7 @@ package final class ReplicaClient {
         try submit(call, body, message.count, encoded: message, purpose: purpose)
     }
 
-    /// The same for a request that this member made, or changed.
+    /// Submits a request that this member created or modified.
     func submit(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ byteCount: Int,
         encoded: [UInt8] = [], purpose: CallTable.Purpose = .unary
@@ -124,10 +122,10 @@ package final class ReplicaClient {
             }
             throw CallFailure(.requestTooLarge)
         }
-        // A login proves itself by its password: the token that Go's client sends along may have ended.
+        // A login is authenticated by its password; the token that Go's client sends along may have expired.
         var principal = Principal.anonymous
         if case .login = purpose {} else { principal = try auth.principal(of: call.credentials) }
-        // What is vital has places of its own.
+        // High-priority requests have reserved slots, and do not count against their connection.
         let kind = body.kind
         let load = kind.isHighPriority ? nil : call.load
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
@@ -140,8 +138,8 @@ package final class ReplicaClient {
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
         (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
-        // Before the call ends, by more than a turn of the replica takes: nothing may come of a request whose client
-        // was told that it can be sent again.
+        // The request expires more than one replica turn before the call times out, so that it cannot take effect after
+        // the client was told to retry.
         let expires = context.environment.now.advanced(
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
@@ -151,7 +149,7 @@ package final class ReplicaClient {
     }
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
-        // The calls of a connection with few are bounded by the transport, and by the replica's queue.
+        // Calls of a lightly loaded connection are bounded by the transport and by the replica's queue.
         guard
             call.load?.isLightlyLoaded ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
                 || call.isCleanup
@@ -166,10 +164,10 @@ package final class ReplicaClient {
         waitingBytes = bytes
     }
 
-    /// Refuses what the leader would carry out, and this member could not answer: its own state has to have come as
-    /// far.
+    /// Refuses a request while this member is stalled: the leader would execute it, but this member could not respond
+    /// without applying it.
     ///
-    /// That a lease lives can be told at once, and what nobody waits for needs no answer.
+    /// Keepalives and cleanup calls are exempt: a renewal needs nothing applied, and cleanup needs no response.
     private func refuseIfStalled(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
@@ -179,14 +177,14 @@ package final class ReplicaClient {
         throw CallFailure(.noLeader)
     }
 
-    /// The call that an answer is for, which then waits no more; nil if it timed out.
+    /// Removes and returns the call that a response belongs to; nil if the call has timed out.
     func take(_ ticket: CallTicket) -> (call: any ServiceCall, purpose: CallTable.Purpose)? {
         guard let (call, purpose, _) = table.take(ticket) else { return nil }
         chargeWaiting()
         return (call, purpose)
     }
 
-    /// A request of a call, or a question for a read index, has failed.
+    /// Fails the call of a ticket, or all reads that share a read index request.
     func requestFailed(_ ticket: CallTicket, _ status: RPCStatus) {
         if ReadBatcher.owns(ticket) {
             context.status.counts.failedReadIndexes.add(1)
@@ -223,7 +221,7 @@ package final class ReplicaClient {
 
     /// Runs a read that has waited, unless its client has left.
     func attemptIfOpen(_ call: any ServiceCall, _ read: () throws(CallFailure) -> Void) {
-        // Nobody else may learn that its client has left.
+        // The transport may not report this cancellation, so release the call's resources here.
         guard call.isOpen else { return onFailure(call, .none) }
         attempt(call, read)
     }
@@ -234,7 +232,7 @@ package final class ReplicaClient {
             ReplicaRequest(ticket: ticket, body: .readIndex, byteCount: 0))
     }
 
-    /// The reads of a question may run.
+    /// Runs the reads that waited for a read index.
     func readIndexApplied(_ ticket: CallTicket) {
         let waited = context.environment.now.since(readIndexRequestTime)
         if waited >= LoopCounts.slowReadIndexMilliseconds {
@@ -243,7 +241,7 @@ package final class ReplicaClient {
         run(takeReads(ticket)[...])
     }
 
-    /// The reads of a question that was answered, or refused; others may be asked for now.
+    /// Removes the reads of a finished read index request, and submits the next request if reads are waiting.
     private func takeReads(_ ticket: CallTicket) -> [ReadBatcher.Read] {
         let taken = reads.take(ticket)
         chargeWaiting()
@@ -251,10 +249,9 @@ package final class ReplicaClient {
         return taken
     }
 
-    /// Runs reads that waited together, however many.
+    /// Runs the reads that shared a read index, in steps limited by time and response bytes.
     ///
-    /// After so many bytes of answers, or so much time, their clients are written to, and what they leave unread is
-    /// bounded, before the next are read.
+    /// Between steps the responses are written to the sockets, and the limits on unread data are enforced.
     private func run(_ reads: ArraySlice<ReadBatcher.Read>) {
         var rest = reads
         let end = respondedBytes + Self.respondedBytesPerStep
@@ -269,15 +266,15 @@ package final class ReplicaClient {
 
     // MARK: work on other threads
 
-    /// Does work away from this loop and goes on with what came of it, if the call still is.
+    /// Runs `work` on another thread, and passes the result to `next` if the call is still open.
     ///
-    /// - Parameter slot: where a password is hashed; nil for other work.
+    /// - Parameter slot: the slot for hashing a password; nil for other work.
     func compute(
         _ call: any ServiceCall, in slot: HashingSlot? = nil,
         _ work: @escaping @Sendable () -> [UInt8]?,
         then next: @escaping ([UInt8]?) throws(CallFailure) -> Void
     ) throws(CallFailure) {
-        // So the place hears of the call's end.
+        // Joining lets the slot learn when the call is canceled.
         slot?.join(call)
         let job: @Sendable () -> [UInt8]? = {
             guard let slot else { return work() }
@@ -294,13 +291,13 @@ package final class ReplicaClient {
         }
     }
 
-    // MARK: time
+    // MARK: timeouts
 
     private var requestDeadline: Tick {
         context.environment.now.advanced(milliseconds: context.limits.requestTimeoutMilliseconds)
     }
 
-    // Looks for calls that have waited too long, as long as any wait.
+    // Periodically fails the calls that have timed out, for as long as any call is waiting.
     private func scheduleSweep() {
         guard !isSweeping else { return }
         isSweeping = true
@@ -319,8 +316,8 @@ package final class ReplicaClient {
         }
     }
 
-    // What etcd says depends on whether anybody leads (G8). Go's client repeats a request whose deadline was exceeded
-    // here and not there, writes too: that is said only of what nobody can have carried out.
+    // As in etcd, the error depends on whether there is a leader (G8). Go's client retries even writes after a
+    // server-side DeadlineExceeded, so that code is used only if no leader can have executed the request.
     private func timeoutError(_ purpose: CallTable.Purpose, _ leaderlessPeriod: Int?) -> EtcdError {
         switch purpose {
         case .unary, .login, .compaction:

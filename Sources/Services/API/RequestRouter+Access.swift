@@ -3,13 +3,13 @@
 // (AccessTable.swift), authentication (Auth/LoopAuth.swift). Source: Rules.md A4-A9, W20; Architecture.md,
 // "Authentication and authorization".
 //
-//   call --(token of a login not here yet)--> waits for a read index, in order --> again
+//   call --(token's login not applied yet)--> waits for a read index, in order --> dispatched again
 //     \--> onArrival: checked here    onReading: by the read itself    onExecution: by the leader
 
 internal import Etcd
 internal import Member
 
-/// Calls whose token is not known here yet, with the messages that came meanwhile.
+/// Calls whose token this member does not know yet, with the messages received since.
 struct WaitingCalls {
     private struct Waiting {
         let call: any ServiceCall
@@ -18,7 +18,7 @@ struct WaitingCalls {
     }
 
     private var calls: [Waiting] = []
-    /// What their messages take of `AuthLimits.waitingBytesMax`.
+    /// The total cost of the queued messages, limited by `AuthLimits.waitingBytesMax`.
     private var byteCount = 0
 
     var isEmpty: Bool { calls.isEmpty }
@@ -28,15 +28,15 @@ struct WaitingCalls {
         calls.contains { $0.call === call }
     }
 
-    /// Keeps a message of a call, behind those that it has here already.
+    /// Queues a message behind the call's earlier messages.
     ///
-    /// - Throws: if there is no room for it: whoever makes a token up gets here as well.
+    /// - Throws: if the queue is full; the limit is needed because forged tokens end up here too.
     mutating func add(
         _ message: [UInt8], of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) {
         let index = calls.firstIndex { $0.call === call }
         if index == nil {
-            // Nobody tells of a unary call whose client has left.
+            // The transport does not report canceled unary calls, so remove them here.
             for closed in calls where !closed.call.isOpen { forget(closed.call) }
         }
         let count = index.map { calls[$0].messages.count } ?? calls.count
@@ -52,7 +52,7 @@ struct WaitingCalls {
         }
     }
 
-    /// The messages of a call, which then waits no more.
+    /// Removes a call, and returns its queued messages.
     mutating func take(_ call: any ServiceCall) -> (method: Method, messages: [[UInt8]])? {
         guard let index = calls.firstIndex(where: { $0.call === call }) else { return nil }
         let found = calls.remove(at: index)
@@ -60,12 +60,11 @@ struct WaitingCalls {
         return (found.method, found.messages)
     }
 
-    /// Drops the messages of a call that is gone.
     mutating func forget(_ call: any ServiceCall) {
         if !calls.isEmpty { _ = take(call) }
     }
 
-    /// Traps if bytes are counted that nobody keeps.
+    /// Traps if `byteCount` has leaked.
     func checkInvariants() {
         precondition(!calls.isEmpty || byteCount == 0, "\(byteCount) bytes of no call wait")
     }
@@ -76,7 +75,7 @@ struct WaitingCalls {
 }
 
 extension RequestRouter {
-    /// Whether a message may be dispatched now, where calls are checked; one that may not yet comes again.
+    /// Checks a message while auth is enabled; returns false if it was queued until its token is known.
     func admit(
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool
     ) throws(CallFailure) -> Bool {
@@ -94,7 +93,7 @@ extension RequestRouter {
             guard method == .watch else { throw CallFailure(.invalidAuthToken) }
             caller = nil
         case .pending:
-            // Told of no leader, as all others are, a client would give the watch up.
+            // After "no leader", which other methods get, a client would abandon the watch.
             if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
@@ -107,7 +106,7 @@ extension RequestRouter {
         return true
     }
 
-    // A watch with a bad token is refused in its own way, and the stream goes on (W20).
+    // A bad token refuses only the watch, in a watch response, and the stream stays open (W20).
     private func authenticate(
         of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) -> LoopAuth.Authentication {
@@ -119,7 +118,7 @@ extension RequestRouter {
         }
     }
 
-    /// Dispatches what waited for a token: by now it is known, or it is none.
+    /// Dispatches the queued messages of a call; a token that is still unknown after the read index is invalid.
     private func resume(_ call: any ServiceCall) throws(CallFailure) {
         guard let (method, messages) = waiting.take(call) else { return }
         call.resumeReceiving()
@@ -127,7 +126,7 @@ extension RequestRouter {
             try dispatch(call, method, message, mayWait: false)
             if !call.isOpen { call.work = .none }
         }
-        // It may have been all that the end of the stream waited for.
+        // A half-closed stream may have stayed open only for these messages.
         finishIfDone(call.work)
     }
 }

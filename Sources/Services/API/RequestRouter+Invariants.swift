@@ -2,7 +2,7 @@
 // Belongs here: the list of checks. Never here: the counters, which their owners check.
 
 extension RequestRouter {
-    /// Traps if something is still counted for calls that are gone: what is refused as too many goes by that.
+    /// Traps if a counter has leaked, which would cause spurious "too many requests" errors.
     package func checkInvariants() {
         reads.queue.checkInvariants()
         waiting.checkInvariants()

@@ -20,16 +20,14 @@ package final class RequestRouter {
     let users: AuthService
     private let queries: QueryService
     private let leaderWatch: LeaderWatch
-    /// Calls whose token is not known here yet.
+    /// Calls whose token this member does not know yet.
     var waiting = WaitingCalls()
-    /// What answers each method.
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
         MaintenanceService(context, replicaClient, auth, reads).handlers, HealthService(replicaClient).handlers,
         CoordinationService(self).handlers, HistoryService(context, replicaClient, auth, pacer).handlers,
     ])
-    /// Watches of API v2.
     package private(set) lazy var v2 = V2Watches(router: self)
 
     package init(context: LoopContext, watches hub: WatchHub) {
@@ -54,9 +52,9 @@ package final class RequestRouter {
         }
     }
 
-    /// Lets go of what waits, without a word to anybody: the loop has ended.
+    /// Drops all waiting work without a response, when the event loop has stopped.
     ///
-    /// What waits holds the services, which hold it.
+    /// This breaks the reference cycles between the services and their waiting calls.
     package func abandon() {
         replicaClient.abandon()
         context.memoryQueue.abandon()
@@ -70,7 +68,7 @@ package final class RequestRouter {
 
     // MARK: calls
 
-    /// A call arrived.
+    /// Registers a new call.
     ///
     /// - Parameter needsLeader: the client sent `hasleader: true` (G9).
     package func start(_ call: any ServiceCall, _ method: Method, needsLeader: Bool = false) {
@@ -87,7 +85,7 @@ package final class RequestRouter {
         }
     }
 
-    /// A message arrived; for unary methods the only one.
+    /// Handles one request message of a call.
     package func receive(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
         do throws(CallFailure) {
             guard message.count <= method.requestBytesMax ?? .max else {
@@ -100,13 +98,13 @@ package final class RequestRouter {
         } catch {
             replicaClient.end(call, error.status)
         }
-        // What the services keep holds the call: it must not outlive it.
+        // The work refers to its call; break that cycle once the call has finished.
         if !call.isOpen { call.work = .none }
     }
 
-    /// Hands a message to its service, once what can be checked now is.
+    /// Passes a message to its service, after the access checks that apply on arrival.
     ///
-    /// - Parameter mayWait: whether it may wait for its token, which it does once.
+    /// - Parameter mayWait: whether the message may wait for an unknown token; false on the second attempt.
     func dispatch(
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {
@@ -117,10 +115,10 @@ package final class RequestRouter {
         try table[method].receive(call, message)
     }
 
-    /// A learner answers for itself and reads what it has; for all else there are voters (K8).
+    /// A learner serves only status, snapshots and local reads (K8).
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
         switch method {
-        // Not for health: balancers that ask for it have to leave a learner out.
+        // Health checks are refused, so that load balancers exclude learners.
         case .status, .snapshot, .report: return
         case .query:
             let request: QueryRequest = try MethodHandler.decode(message)
@@ -132,7 +130,7 @@ package final class RequestRouter {
         }
     }
 
-    /// The client will send no more.
+    /// Handles the end of a client's request stream.
     package func halfClose(_ work: CallWork) {
         switch work {
         case .watch(let stream): stream.isHalfClosed = true
@@ -142,7 +140,7 @@ package final class RequestRouter {
         finishIfDone(work)
     }
 
-    /// Ends a stream whose client is done, unless messages of it wait for their token.
+    /// Finishes a half-closed stream if it is done, unless some of its messages still wait for their token.
     func finishIfDone(_ work: CallWork) {
         switch work {
         case .watch(let stream) where !waiting.contains(stream.call): watches.finishIfAbandoned(stream)
@@ -152,7 +150,7 @@ package final class RequestRouter {
         }
     }
 
-    /// The call is gone.
+    /// Stops the work of a call that was canceled or has failed.
     package func cancel(_ work: CallWork) {
         switch work {
         case .watch(let stream):
@@ -168,11 +166,11 @@ package final class RequestRouter {
         }
     }
 
-    /// The client has taken most of what was sent.
+    /// Resumes the work of a call whose client has read most of the buffered output.
     package func drained(_ work: CallWork) {
         switch work {
         case .watch(let stream): watches.hub.drained(stream)
-        // Not at once: a client that reads as fast as this is produced would keep the loop to itself.
+        // Scheduled for later, because a fast client would otherwise monopolize the event loop.
         case .read(let read): reads.schedule(read)
         case .query(let operation): queries.advance(operation)
         case .observation(let observation): observation.drained()
@@ -180,14 +178,14 @@ package final class RequestRouter {
         }
     }
 
-    /// The user who makes a call, as the audit log tells it; nil where there is none, or no good token.
+    /// The calling user, for the audit log; nil if the call is anonymous or its token is invalid.
     package func userName(of call: any ServiceCall) -> String? {
         auth.userName(of: call.credentials)
     }
 
     // MARK: the replica
 
-    /// Takes one message of the replica.
+    /// Handles one message from the replica.
     package func take(_ message: LoopMessage) {
         switch message {
         case .events(let batch): watches.reviewedHub().deliver(batch)

@@ -1,47 +1,41 @@
-// ServiceCall.swift: a call as the services see it, whoever carries it: a connection, or the simulator.
-// Belongs here: the seam. Never here: HTTP/2 (Transport).
+// ServiceCall.swift: a call as the services see it, whether it comes from a connection or the simulator.
+// Belongs here: the protocol. Never here: HTTP/2 (Transport).
 
 package import Calls
 package import Member
 
 /// One call, confined to its event loop.
 package protocol ServiceCall: AnyObject {
-    /// What it brings along to prove who makes it.
     var credentials: Credentials { get }
-    /// What waits of the connection that it came on; nil if it came on none.
+    /// The pending requests of the call's connection; nil if the call has no connection.
     var load: ConnectionLoad? { get }
-    /// When its client gives up; nil if it did not say.
+    /// The client's deadline; nil if the client set none.
     var expires: Tick? { get }
-    /// What the call is doing; the services keep it here.
+    /// The state that the services attach to the call.
     var work: CallWork { get set }
     /// The charge for a large request, which lasts as long as anything refers to the call.
     var charge: MemoryCharge? { get set }
-    /// Bytes accepted by `send` that the client has not taken yet.
+    /// Bytes accepted by `send` that the client has not read yet.
     var bufferedBytes: Int { get }
-    /// Whether the call can still be answered.
+    /// False once the call has finished or was canceled.
     var isOpen: Bool { get }
     /// Queues one message.
     func send(_ message: consuming [UInt8])
-    /// Begins one message that follows in parts.
+    /// Starts a message whose bytes follow through `sendPart`.
     func beginMessage(length: Int)
-    /// Queues the next part.
     func sendPart(_ bytes: consuming [UInt8])
-    /// Ends the call after what is queued.
+    /// Finishes the call after the queued messages.
     func finish(_ status: RPCStatus)
-    /// Stops taking messages from the client, who is held back by flow control.
+    /// Stops delivering request messages, so that flow control holds the client back.
     func pauseReceiving()
-    /// Takes messages again.
     func resumeReceiving()
 }
 
 extension ServiceCall {
-    /// Came on no connection.
     package var load: ConnectionLoad? { nil }
-    /// Carries no large request.
     package var charge: MemoryCharge? {
         get { nil }
         set {}
     }
-    /// Waits as long as it may.
     package var expires: Tick? { nil }
 }

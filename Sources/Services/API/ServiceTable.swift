@@ -1,17 +1,15 @@
-// ServiceTable.swift: which function of which service answers the messages of a method.
-// Belongs here: the way from bytes to that function. Never here: what it does (the services), who may call it
+// ServiceTable.swift: maps each method to its handler.
+// Belongs here: decoding a request and calling its handler. Never here: the handlers (the services), access checks
 // (RequestRouter+Access.swift).
 
 internal import Etcd
 internal import Member
 
-/// Answers the messages of one method.
-///
-/// It is made once for an event loop: a call costs nothing more than a jump to it.
+/// Handles the messages of one method; created once per event loop, so dispatch costs one indirect call.
 struct MethodHandler {
     let receive: (any ServiceCall, [UInt8]) throws(CallFailure) -> Void
 
-    /// For a method whose requests say nothing.
+    /// For a method whose request has no fields that matter.
     init(_ handler: @escaping (any ServiceCall) throws(CallFailure) -> Void) {
         receive = { (call, _) throws(CallFailure) in try handler(call) }
     }
@@ -22,7 +20,7 @@ struct MethodHandler {
         receive = { (call, message) throws(CallFailure) in try handler(call, Self.decode(message)) }
     }
 
-    /// For a method whose requests go on to the leader in their own bytes, or count them.
+    /// For a handler that also needs the encoded request, to forward it or to check its size.
     init<Request: WireMessage>(
         _ handler: @escaping (any ServiceCall, Request, [UInt8]) throws(CallFailure) -> Void
     ) {
@@ -31,7 +29,7 @@ struct MethodHandler {
         }
     }
 
-    /// For a method whose requests the replica carries out as they are.
+    /// For a method whose requests are submitted to the replica unchanged.
     init<Request: WireMessage>(
         by replicaClient: ReplicaClient, _ body: @escaping (Request) -> ReplicaRequest.Body
     ) {
@@ -49,11 +47,10 @@ struct MethodHandler {
     }
 }
 
-/// The handlers of all methods, each from the service that has it.
 struct ServiceTable {
     private let handlers: [MethodHandler]
 
-    /// - Parameter services: what each of them answers; together all methods, and none twice.
+    /// - Parameter services: the handlers of each service; every method must appear exactly once.
     init(_ services: [[Method: MethodHandler]]) {
         handlers = Method.allCases.map { method in
             let found = services.compactMap { $0[method] }

@@ -1,5 +1,5 @@
 // SnapshotOperation.swift: Maintenance.Snapshot: the store as of one moment, in chunks, with a checksum at the end.
-// Belongs here: framing, and which of the two files it is. Never here: the files' bytes (Storage, EtcdExporter),
+// Belongs here: framing, and choosing the format. Never here: the file's contents (Storage, EtcdExporter),
 // back-pressure (LongReads+Snapshot.swift).
 // Source: Rules.md M8: chunks of 32 KiB, then the SHA-256 of all of them; length mod 512 = 32.
 
@@ -7,28 +7,26 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// A snapshot under way; confined to its event loop.
-///
-/// The state stays pinned as long as this reads it.
+/// A snapshot in progress, which pins its state until everything is read; confined to its event loop.
 final class SnapshotOperation {
     private enum Source {
-        /// An SQLite file with plain values.
+        /// An SQLite file whose values are stored in full, without compression or deltas.
         case sqlite(SnapshotReader)
-        /// The rows, as etcd's database has them; on a connection that is nobody else's.
+        /// A file in etcd's format, built from the rows on a dedicated connection.
         case etcd(EtcdExporter, LoopReader)
     }
 
     private static let chunkBytes = 32 << 10
     private static let pagesPerStep = 32
 
-    /// Nil once all is read.
+    /// Nil once everything is read.
     private var source: Source?
-    /// Nil once the checksum is taken.
+    /// Nil once the checksum has been sent.
     private var digest: SHA256? = SHA256()
-    /// What was read, of which `sentBytes` bytes are sent.
+    /// The read buffer, whose first `sentBytes` bytes have been sent.
     private var content: [UInt8] = []
     private var sentBytes = 0
-    /// Of the whole file, without the checksum; nil as long as it is measured.
+    /// The bytes of the file left to send, without the checksum; nil while the file is being measured.
     private var remaining: UInt64?
 
     init(pages: PageStore, format: SnapshotFormat) throws(StorageError) {
@@ -39,7 +37,7 @@ final class SnapshotOperation {
             let reader = try LoopReader(try pages.openReader())
             do throws(StorageError) {
                 try reader.open()
-                // It rests until the first step, which a client that takes nothing never lets begin.
+                // Suspend the reader now: if the client reads nothing, the first step never runs.
                 try reader.readResumable { _ in }
             } catch {
                 throw reader.explain(error)
@@ -48,10 +46,9 @@ final class SnapshotOperation {
         }
     }
 
-    /// Whether everything was taken.
     var isDone: Bool { digest == nil }
 
-    /// The next message; nil if `step` has to read more for it, or after the last.
+    /// The next message; nil if `step` has to read more first, or after the last message.
     func next() -> [UInt8]? {
         guard let digest else { return nil }
         let count = min(content.count - sentBytes, Self.chunkBytes)
@@ -94,7 +91,7 @@ final class SnapshotOperation {
         }
     }
 
-    /// Whether the state it pins keeps too much in memory.
+    /// Whether the pinned state keeps too many page versions in memory.
     func isTooOld(overlayBytesMax: Int) -> Bool {
         switch source {
         case .sqlite(let reader): reader.isTooOld(overlayBytesMax: overlayBytesMax)
@@ -103,7 +100,7 @@ final class SnapshotOperation {
         }
     }
 
-    /// Lets the state go.
+    /// Unpins the state.
     func close() {
         source = nil
     }

@@ -1,14 +1,13 @@
-// AuthService.swift: the Auth service: what is left once a request is decoded.
-// Belongs here: hashing before anything is passed on, local reads. Never here: logging in (LoginService.swift), whether
-// a change is allowed, and what it does (Executor+Auth). Source: Rules.md A1, A2, A9, A14.
+// AuthService.swift: the handlers of the Auth service.
+// Belongs here: hashing passwords before forwarding, local reads. Never here: logins (LoginService.swift), validating
+// and executing changes (Executor+Auth.swift). Source: Rules.md A1, A2, A9, A14.
 //
-// A password goes no further than this member: the log, and other members, see its hash alone.
+// A password never leaves this member: the log and other members see only its hash.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// Users and roles, as far as clients ask about them.
 final class AuthService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -45,7 +44,7 @@ final class AuthService {
         try replicaClient.submit(call, .auth(.disable), 0)
     }
 
-    // MARK: reading, on local state
+    // MARK: local reads
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
@@ -89,7 +88,7 @@ final class AuthService {
         try readAuth(call, .roleGet) { [context] (state, caller) throws(EtcdError) in
             if state.isEnabled { try state.checkRoot(caller, orHasRole: name) }
             guard let role = state.role(name) else { throw .roleNotFound }
-            // What the role "root" may do is not written down.
+            // The permissions of the role "root" are implicit, not stored.
             let permissions =
                 name == AuthState.root
                 ? [.with { ($0.kind, $0.rangeEnd) = (2, [0]) }]
@@ -100,7 +99,7 @@ final class AuthService {
         }
     }
 
-    /// Answers from the users as they are once every change acknowledged before now is known.
+    /// Responds from a linearizable read of the users and roles.
     private func readAuth(
         _ call: any ServiceCall, _ method: Method,
         _ body: @escaping (AuthState, Caller?) throws(EtcdError) -> [UInt8]
@@ -124,7 +123,7 @@ final class AuthService {
     private func addUser(
         _ call: any ServiceCall, _ request: AuthUserAddRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        // Not the message: it would keep the password.
+        // Keep only the size: the encoded message contains the password.
         let byteCount = message.count
         var stored = request
         stored.password = ""
@@ -141,7 +140,7 @@ final class AuthService {
     private func changePassword(
         _ call: any ServiceCall, _ request: AuthUserChangePasswordRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        // Not the message: it would keep the password.
+        // Keep only the size: the encoded message contains the password.
         let byteCount = message.count
         var stored = request
         stored.password = ""
@@ -156,7 +155,7 @@ final class AuthService {
         }
     }
 
-    /// A hash that the client made itself: base64 of bcrypt's text; empty: the user can't log in any more.
+    /// Validates a client-supplied bcrypt hash in base64; an empty hash disables password logins for the user.
     private static func checkedHash(_ base64: String) throws(CallFailure) -> String {
         guard let hash = Base64.decode(base64.utf8Bytes) else {
             throw CallFailure(.noPasswordUser)
@@ -167,7 +166,7 @@ final class AuthService {
         return String(decoding: hash, as: UTF8.self)
     }
 
-    /// Hashes a password for whoever may set one, away from this loop.
+    /// Hashes a password on another thread, if the caller is allowed to call `method`.
     func hash(
         _ call: any ServiceCall, _ password: String, for method: Method,
         then next: @escaping (String) throws(CallFailure) -> Void
@@ -177,7 +176,7 @@ final class AuthService {
             throw CallFailure(.passwordTooLong)
         }
         guard !bytes.contains(0) else { throw CallFailure(.passwordContainsNUL) }
-        // Hashing is work: nobody gets it for nothing.
+        // Hashing is expensive, so check the permission first.
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try auth.check(method, call)
             let cost = auth.settings.bcryptCost

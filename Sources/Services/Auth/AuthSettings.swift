@@ -1,34 +1,33 @@
-// AuthSettings.swift: how users prove who they are, as the operator chose.
-// Belongs here: settings. Never here: flags (Settings), keys as files (JWTKeySource.swift).
+// AuthSettings.swift: the authentication settings of a member.
+// Belongs here: settings. Never here: flags (Settings), key files (JWTKeySource.swift).
 // Source: flags.tsv: --auth-token, --auth-token-ttl, --bcrypt-cost, --client-cert-auth.
 
 package import Etcd
 package import Member
 
-/// What users get when they log in.
+/// The kind of token that a login returns.
 package enum TokenKind: Sendable {
-    /// A secret that the cluster remembers while it is used.
+    /// A random secret that the cluster stores until it goes unused for the TTL.
     case simple
-    /// A signed statement that says for itself who it is for.
+    /// A signed token that contains the user's name.
     case jwt(JWTProvider)
-    /// Nothing: nobody can log in with a password.
+    /// Password logins are disabled.
     case none
 }
 
-/// Settings of proving who one is.
 package struct AuthSettings: Sendable {
     package var tokens: TokenKind
-    /// Seconds that a simple token lives after its last use.
+    /// How long a simple token stays valid after its last use.
     package var tokenTTLSeconds: UInt64
-    /// The work of a new password's hash.
+    /// The cost factor for newly set passwords.
     package var bcryptCost: Int
     /// Whether the common name of a verified client certificate is a user's name (A13).
     package var trustsCertificates: Bool
-    /// Methods that need no user on this member, although their rule asks for one.
+    /// Methods that this member allows without authentication, despite their access rule.
     package var anonymousMethods: [Method] = []
-    /// Whose passwords are being hashed; here, as all event loops of a member have the same settings.
+    /// Kept in the settings so that all event loops of a member share the slots.
     let hashing = HashingSlots()
-    /// Those found to be right lately; here for the same reason.
+    /// Recently verified passwords; shared by all event loops.
     let passwords = PasswordCache()
 
     package init(

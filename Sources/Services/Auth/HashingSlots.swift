@@ -7,33 +7,32 @@ internal import Synchronization
 
 /// Counts the running and queued password hashes of each host; shared by all event loops.
 final class HashingSlots: Sendable {
-    /// What whoever asks for a place gets.
     enum Outcome: Sendable {
         case slot(HashingSlot)
-        /// The same password has one already, which another event loop took.
+        /// Another event loop is already verifying the same password.
         case alreadyInProgress
-        /// All are taken; or half of them, and the host has its share.
+        /// All slots are taken, or half are taken and the host has used up its share.
         case full
     }
 
     private struct Usage {
-        // Looked up by host, never iterated. Hosts without any are not in it.
+        // Looked up by host, never iterated. Hosts without slots have no entry.
         var byHost: [String: Int] = [:]
-        /// Digests of the passwords that are compared with a stored hash.
+        /// Digests of the passwords that are being verified.
         var compared: Set<[UInt8]> = []
         var count = 0
     }
 
     private let usage = Mutex(Usage())
 
-    /// Takes a place, which is given back by the work that is done in it.
+    /// Acquires a slot, which `HashingSlot.use` or `release` frees.
     ///
-    /// - Parameter password: the digest of one that is compared (`PasswordCache.digest`); nil for one that is set.
+    /// - Parameter password: the `PasswordCache.digest` of a password to verify; nil for a password that is being set.
     func acquire(for host: String, comparing password: [UInt8]? = nil) -> Outcome {
         usage.withLock { usage -> Outcome in
             if let password, usage.compared.contains(password) { return .alreadyInProgress }
             let count = usage.byHost[host, default: 0]
-            // Many users may come by one address, as behind a proxy.
+            // A host may exceed its share while slots are plentiful: many users can be behind one proxy.
             guard usage.count < AuthLimits.hashesWaitingMax,
                 count < AuthLimits.hashesPerHostMax || usage.count < AuthLimits.hashesFreeMax
             else { return .full }
@@ -62,7 +61,7 @@ package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?
     private let slots: HashingSlots
-    /// Calls that wait for the work.
+    /// The number of calls that wait for the job.
     private let callers = Atomic(0)
 
     fileprivate init(of host: String, comparing password: [UInt8]?, in slots: HashingSlots) {
@@ -71,26 +70,25 @@ package final class HashingSlot: Sendable {
         self.slots = slots
     }
 
-    /// Whether any call still waits.
     var hasWaiters: Bool { callers.load(ordering: .relaxed) > 0 }
 
-    /// Lets a call wait for the work, before or after it has begun.
+    /// Adds a waiting call, before or after the job has started.
     func join(_ call: any ServiceCall) {
         callers.wrappingAdd(1, ordering: .relaxed)
         call.work = .hashing(self)
     }
 
-    /// A call has ended: work that has not begun, and that nobody waits for, is not done any more.
+    /// Removes a canceled call; a job that has no waiters when it starts is skipped.
     ///
-    /// Its place in the queue stays taken until it is its turn: else one host could fill the queue after all.
+    /// The slot stays taken until the job is dequeued; otherwise one host could fill the queue by canceling calls.
     func abandon() { callers.wrappingSubtract(1, ordering: .relaxed) }
 
-    /// Does the work, if anybody waits for it, and gives the place back; on any thread, once.
+    /// Runs `work` if any call still waits, and frees the slot; called once, on any thread.
     func use(_ work: () -> [UInt8]?) -> [UInt8]? {
         defer { release() }
         return hasWaiters ? work() : nil
     }
 
-    /// Gives the place back; to be called only if `use` never is.
+    /// Frees the slot; call this only if `use` is never called.
     func release() { slots.release(host, password) }
 }

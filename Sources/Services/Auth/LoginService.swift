@@ -1,17 +1,17 @@
-// LoginService.swift: Authenticate: from a password to a token.
-// Belongs here: having each password compared once, making tokens. Never here: who may have a hash made
-// (HashingSlots.swift), whether a token is good (LoopAuth.swift). Source: Rules.md A3, A4, A14.
+// LoginService.swift: the Authenticate method, which exchanges a password for a token.
+// Belongs here: verifying each password only once, issuing tokens. Never here: limits on hashing (HashingSlots.swift),
+// validating tokens (LoopAuth.swift). Source: Rules.md A3, A4, A14.
 //
-//   read index --(used lately)----------------------------> login through the log, or signature -> token
+//   read index --(verified recently)----------------------> login through the log, or signature -> token
 //      \--> compared on another thread, once for all calls --/
 //
-// Go's client logs in for each stream that it opens: a refusal closes its watches.
+// Go's client logs in for each stream that it opens, and closes its watches if the login is refused.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// The logins under way on one event loop; confined to it.
+/// Handles the logins of one event loop; confined to that loop.
 final class LoginService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -22,7 +22,7 @@ final class LoginService {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
     }
 
-    /// Forgets what waits: the loop has ended.
+    /// Drops the waiting logins when the event loop has stopped.
     func abandon() { checks = PasswordChecks() }
 
     var handlers: [Method: MethodHandler] { [.authenticate: MethodHandler(authenticate)] }
@@ -30,7 +30,7 @@ final class LoginService {
     private func authenticate(
         _ call: any ServiceCall, _ request: AuthenticateRequest
     ) throws(CallFailure) {
-        // After this text clients ask the next member; after that of no leader they would give their watches up.
+        // This error makes clients try the next member; after "no leader" they would abandon their watches.
         guard !context.status.isStalled else { throw CallFailure(.tooManyPasswords) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             guard try auth.isEnabled() else { throw CallFailure(.authNotEnabled) }
@@ -53,9 +53,9 @@ final class LoginService {
         }
     }
 
-    /// Goes on if a password is the one that a stored hash was made of; else the call ends.
+    /// Calls `next` if the password matches the stored hash, and otherwise fails the call.
     ///
-    /// - Parameter hash: empty if there is no user of that name.
+    /// - Parameter hash: empty if the user does not exist.
     func check(
         _ password: [UInt8], _ hash: [UInt8], of name: [UInt8], for call: any ServiceCall,
         then next: @escaping () throws(CallFailure) -> Void
@@ -72,7 +72,7 @@ final class LoginService {
             check.slot?.join(call)
             return
         }
-        // A name that there is not takes as long as a wrong password: nobody learns who there is.
+        // An unknown user takes as long as a wrong password, so timing does not reveal which users exist.
         let compared = hash.isEmpty ? PasswordHash.dummy(cost: auth.settings.bcryptCost) : hash
         let check = PasswordCheck(digest: digest, host: call.host) {
             #if SIMULATION
@@ -84,11 +84,11 @@ final class LoginService {
         compare(check)
     }
 
-    /// Has a password compared away from this loop, or waits for another loop that does so.
+    /// Verifies a password on another thread, or polls while another event loop verifies the same password.
     private func compare(_ check: PasswordCheck) {
         let (cache, now) = (auth.settings.passwords, context.environment.now)
         let callers = check.logins.map { $0.call }.filter { $0.isOpen }
-        // Another loop may have found it to be right.
+        // Another loop may have verified the password in the meantime.
         guard !callers.isEmpty, !cache.containsAndRenews(check.digest, now: now) else {
             return finish(check, nil)
         }
@@ -106,14 +106,14 @@ final class LoginService {
             let work: @Sendable () -> [UInt8]? = {
                 slot.use {
                     let isCorrect = matches()
-                    // Before the place is given back: then other loops look for it.
+                    // Cache the result before the slot is freed, because polling loops then check the cache.
                     if isCorrect { cache.add(digest, now: now) }
                     return [isCorrect ? 1 : 0]
                 }
             }
             let isAccepted = context.environment.compute(work) { [self] result in
                 check.slot = nil
-                // Nobody waited when its turn came, but somebody may do so by now.
+                // The job was skipped for lack of waiters, but a call may have joined since.
                 guard let result else { return compare(check) }
                 finish(check, result == [1] ? nil : .authenticationFailed)
             }
@@ -123,9 +123,7 @@ final class LoginService {
         }
     }
 
-    /// Goes on with all calls that waited for a password.
-    ///
-    /// - Parameter refusal: nil if it is right.
+    /// Resumes all calls that waited for a check, or fails them if `refusal` is not nil.
     private func finish(_ check: PasswordCheck, _ refusal: EtcdError?) {
         for login in checks.end(check) where login.call.isOpen {
             login.call.work = .none
@@ -140,9 +138,9 @@ final class LoginService {
 
     // MARK: tokens
 
-    /// Makes a token for a user whose password was right.
+    /// Issues a token to a user whose password was verified.
     ///
-    /// - Parameter revision: the auth revision of that password: it may be another one by now.
+    /// - Parameter revision: the auth revision at which the hash was read; the password may have changed since.
     private func logIn(
         _ call: any ServiceCall, _ user: AuthUserRow, asOf revision: UInt64
     ) throws(CallFailure) {
@@ -159,7 +157,7 @@ final class LoginService {
             guard provider.canSign else { throw CallFailure(.verifyOnlyKey) }
             let now = context.environment.wallClockSeconds
             let name = user.name
-            // Only a right password leads here: it takes nobody's place, and waits its turn.
+            // Signing needs no hashing slot, because only a verified password gets this far.
             try replicaClient.compute(
                 call, { provider.sign(user: name, revision: revision, now: now) },
                 then: { [self] (token) throws(CallFailure) in
@@ -172,7 +170,7 @@ final class LoginService {
         }
     }
 
-    /// The login is committed: the client gets its token.
+    /// Sends the client its token once the login is committed.
     func loggedIn(_ call: any ServiceCall, secret: String, _ message: [UInt8]) {
         guard call.isOpen else { return }
         do throws(WireError) {

@@ -1,29 +1,29 @@
-// LoopAuth+Access.swift: a call of one event loop held against what its caller may do.
-// Belongs here: refusals that this member can tell. Never here: who calls (LoopAuth.swift), what methods need
+// LoopAuth+Access.swift: checks a call against its caller's permissions.
+// Belongs here: checks on local state. Never here: authentication (LoopAuth.swift), the requirements of methods
 // (AccessTable.swift), when a call waits for its token (API/RequestRouter+Access.swift). Source: Rules.md A4-A9.
 
 internal import Etcd
 internal import Member
 
 extension LoopAuth {
-    /// On whose authority the leader is asked for something.
+    /// The identity under which the leader executes a request.
     func principal(of credentials: Credentials) throws(CallFailure) -> Principal {
         guard try isEnabled(), let caller = try caller(credentials) else { return .anonymous }
         return .user(caller)
     }
 
-    /// The name of a caller, as the audit log tells it; nil where there is none, or no good token.
+    /// The calling user, for the audit log; nil if the call is anonymous or its token is invalid.
     func userName(of credentials: Credentials) -> String? {
         do throws(CallFailure) {
             guard case .user(let caller) = try principal(of: credentials) else { return nil }
             return String(decoding: caller.name, as: UTF8.self)
         } catch {
-            // The call gets that error itself.
+            // The call itself reports this error to the client.
             return nil
         }
     }
 
-    /// Refuses whoever does not have what a method needs, as far as that does not depend on the request.
+    /// Checks the part of a method's access requirement that does not depend on the request.
     func check(_ method: Method, _ caller: Caller?) throws(CallFailure) {
         do throws(EtcdError) {
             try state.check(method.access.requirement, caller)
@@ -32,12 +32,12 @@ extension LoopAuth {
         }
     }
 
-    /// The same for a call that may have waited since it came.
+    /// Checks a method's requirement against the current permissions, which may have changed since the call arrived.
     func check(_ method: Method, _ call: any ServiceCall) throws(CallFailure) {
         if try isEnabled() { try check(method, try caller(call.credentials)) }
     }
 
-    /// The same on a state that the call has pinned for reading, or on one that was pinned after it.
+    /// Checks a method's requirement against permissions that are at least as new as `view`.
     func check(
         _ method: Method, _ call: any ServiceCall, reading view: StoreView
     ) throws(CallFailure) {
@@ -45,10 +45,10 @@ extension LoopAuth {
         try check(method, try caller(call.credentials))
     }
 
-    /// Whether the operator lets anybody call a method.
+    /// Whether the operator allows a method without authentication.
     func isAnonymous(_ method: Method) -> Bool { settings.anonymousMethods.contains(method) }
 
-    /// Refuses a read of keys that the caller may not see, on the state that it reads.
+    /// Checks a read of keys against permissions that are at least as new as `view`.
     func authorize(
         _ call: any ServiceCall, reading view: StoreView,
         _ check: (KeyAccess) throws(EtcdError) -> Void
@@ -57,7 +57,7 @@ extension LoopAuth {
         try authorizeKeys(call, check)
     }
 
-    /// Refuses a read of keys that the caller may not see, by what is published now.
+    /// Checks a read of keys against the permissions in the newest published state.
     func authorize(
         _ call: any ServiceCall, _ check: (KeyAccess) throws(EtcdError) -> Void
     ) throws(CallFailure) {
@@ -78,13 +78,13 @@ extension LoopAuth {
 }
 
 extension AuthState {
-    /// Refuses whoever does not have what a need asks for, as far as that does not depend on the request.
+    /// Checks the part of an access requirement that does not depend on the request.
     func check(_ need: AccessRequirement, _ caller: Caller?) throws(EtcdError) {
         switch need {
         case .nothing: return
         case .user, .alarm, .keys: _ = try checkUser(caller)
         case .root: try checkRoot(caller)
-        // What is asked about decides (A9); that there is a caller does not depend on it.
+        // The handler checks the requested user or role (A9); any request needs an authenticated caller.
         case .rootOrOwn: guard caller != nil else { throw .userNameEmpty }
         }
     }

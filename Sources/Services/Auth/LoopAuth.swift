@@ -1,33 +1,32 @@
-// LoopAuth.swift: what one event loop knows of users, and how it finds out who calls.
-// Belongs here: from credentials to a caller: the one way, for gRPC and for the JSON gateway. Never here: what a caller
-// may do (AuthState.swift, AccessTable.swift), logging in (LoginService.swift).
+// LoopAuth.swift: authenticates calls, and caches users, roles and tokens for one event loop.
+// Belongs here: mapping credentials to a caller, for both gRPC and the JSON gateway. Never here: permissions
+// (AuthState.swift, AccessTable.swift), logins (LoginService.swift).
 // Source: Rules.md G10, A4, A5, A12, A13, A15.
 //
-// Invariant: what is known is at least as new as the state published last when it is asked for: what the log ordered
-// before a read is taken into account by it.
+// Invariant: each check uses an auth state at least as new as the last published state, so a read observes every auth
+// change that precedes it in the log.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// The users as one event loop knows them; confined to it.
+/// The auth state of one event loop; confined to that loop.
 final class LoopAuth {
-    /// What credentials prove.
     enum Authentication {
-        /// Nothing was brought along.
+        /// The call carries no credentials.
         case anonymous
         case caller(Caller)
-        /// A token of a login that another member wrote down, and that has not come here yet.
+        /// The token names a log index that this member has not applied yet.
         case pending
     }
 
     private struct CachedToken {
         let caller: Caller
-        /// Until then nothing needs to be looked up.
+        /// When the token has to be validated again.
         let validUntil: Tick
-        /// Seconds since 1970 at which it ends by itself.
+        /// The expiry of a JWT, in seconds since 1970; nil for a simple token.
         let expirySeconds: Int64?
-        /// The keys it was checked with; 0 where there are none.
+        /// The generation of the JWT keys that verified the token; 0 for a simple token.
         var keyGeneration: UInt64 = 0
     }
 
@@ -52,21 +51,21 @@ final class LoopAuth {
 
     // MARK: the state
 
-    /// Whether calls are checked, as of what is published now.
+    /// Whether auth is enabled in the newest published state.
     ///
-    /// - Throws: if the tables can't be read: then nobody knows, and nothing may be served.
+    /// - Throws: if the auth tables cannot be read, in which case nothing may be served.
     func isEnabled() throws(CallFailure) -> Bool {
         if mark != status.authMark { try reload() }
         return state.isEnabled
     }
 
-    /// Whether calls are checked; what is known is no older than a state that was read.
+    /// Whether auth is enabled, in a state at least as new as `view`.
     func isEnabled(reading view: StoreView) throws(CallFailure) -> Bool {
         if mark != view.authMark { try reload() }
         return try isEnabled()
     }
 
-    /// Whether a state that was read has the users that are known.
+    /// Whether `view` has the same users and roles as the cached state.
     func isCurrent(_ view: StoreView) -> Bool { mark == view.authMark }
 
     private func reload() throws(CallFailure) {
@@ -78,13 +77,13 @@ final class LoopAuth {
             store.report(error)
             throw CallFailure(error)
         }
-        // Their revisions are those of then, and a user may have lost them.
+        // Cached tokens carry the old auth revision, and may have been revoked.
         tokens = [:]
     }
 
-    // MARK: who calls
+    // MARK: authentication
 
-    /// Who calls, for a request that was let wait already: what is not known by now, is not.
+    /// The caller of a request that has already had its chance to wait; an unknown token is now invalid.
     func caller(_ credentials: Credentials) throws(CallFailure) -> Caller? {
         switch try authenticate(credentials) {
         case .anonymous: return nil
@@ -93,9 +92,7 @@ final class LoopAuth {
         }
     }
 
-    /// Who calls, where calls are checked.
-    ///
-    /// - Throws: `invalidAuthToken` for a token that is none.
+    /// Identifies the caller while auth is enabled; throws `invalidAuthToken` for a bad token.
     func authenticate(_ credentials: Credentials) throws(CallFailure) -> Authentication {
         if let name = credentials.formerUser {
             return .caller(Caller(name: name.utf8Bytes, revision: state.revision))
@@ -121,12 +118,11 @@ final class LoopAuth {
         }
     }
 
-    /// Which keys tokens are checked with.
     private var keyGeneration: UInt64 {
         if case .jwt(let provider) = settings.tokens { provider.generation } else { 0 }
     }
 
-    /// Newer releases of etcd take a token in the form of RFC 6750 too.
+    /// Strips the "Bearer" scheme of RFC 6750, which newer releases of etcd accept.
     private static func withoutScheme(_ text: String) -> String {
         let scheme = "bearer "
         guard text.utf8.count > scheme.utf8.count,
@@ -139,12 +135,12 @@ final class LoopAuth {
 
     private func authenticateSimple(_ token: String, as given: String) throws(CallFailure) -> Authentication {
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
-        // One token has one spelling: "+7" and "07" are none.
+        // Only the canonical form of the index is valid: "+7" and "07" are not.
         guard parts.count == 2, !parts[0].isEmpty, let index = UInt64(parts[1]),
             parts[1] == String(index)
         else { throw CallFailure(.invalidAuthToken) }
         let digest = SecretDigest.of(Array(parts[0].utf8))
-        // Asked first: what was not applied then may be when the store is read.
+        // Read `applied` before the store; in the other order, a login applied in between would look invalid.
         let isAhead = index > status.applied
         let row: AuthTokenRow?
         do throws(StorageError) {
@@ -172,7 +168,7 @@ final class LoopAuth {
             milliseconds: settings.tokenTTLSeconds * 1000 / AuthLimits.renewalsPerLifetime)
     }
 
-    // Lost on the way it comes again with a later use; so nobody waits for it.
+    // Best effort: if the renewal is lost, a later use of the token sends another.
     private func renew(_ digest: [UInt8]) {
         _ = environment.submit(
             ReplicaRequest(
@@ -180,13 +176,12 @@ final class LoopAuth {
                 byteCount: digest.count))
     }
 
-    /// A fresh secret for a token.
     func makeSecret() -> String {
         var letters: [UInt8] = []
         while letters.count < AuthLimits.secretLength {
             var bits = environment.nonce
             for _ in 0..<10 where letters.count < AuthLimits.secretLength {
-                // Numbers beyond the alphabet are passed over: each letter is as likely as any other.
+                // Skipping values beyond the alphabet keeps the letters uniformly distributed.
                 if let letter = Self.letter(Int(bits & 63)) { letters.append(letter) }
                 bits >>= 6
             }
@@ -202,7 +197,6 @@ final class LoopAuth {
         }
     }
 
-    /// Random bytes for a salt or a key.
     func randomBytes(_ count: Int) -> [UInt8] {
         var bytes: [UInt8] = []
         while bytes.count < count {
@@ -216,7 +210,7 @@ final class LoopAuth {
     private func authenticateJWT(
         _ token: String, _ provider: JWTProvider, as given: String
     ) throws(CallFailure) -> Authentication {
-        // Asked first: a token found valid by older keys is checked anew.
+        // Read the generation first, so that a token verified during a key rotation is verified again.
         let generation = provider.generation
         guard let claims = provider.verify(token, now: environment.wallClockSeconds) else {
             throw CallFailure(.invalidAuthToken)

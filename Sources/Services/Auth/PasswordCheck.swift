@@ -1,27 +1,27 @@
-// PasswordCheck.swift: passwords that are being compared for the calls of one event loop.
-// Belongs here: which calls wait for which. Never here: comparing (PasswordHash.swift), when (LoginService.swift).
-// When a member stops, its clients log in elsewhere, all at once and mostly as one user: that is one hash.
+// PasswordCheck.swift: the password verifications in progress on one event loop.
+// Belongs here: which calls share a check. Never here: hashing (PasswordHash.swift), scheduling (LoginService.swift).
+// When a member stops, its clients all log in elsewhere at once, mostly as the same user; they then share one hash.
 
 internal import Member
 
-/// A password that is compared with a user's hash, for all calls of a loop that say both.
+/// One verification, shared by all calls of an event loop with the same user and password.
 final class PasswordCheck {
-    /// A call that waits for it.
+    /// A call that waits for the result.
     struct Login {
         let call: any ServiceCall
-        /// What it takes of `AuthLimits.loginsWaitingBytesMax`.
+        /// The call's cost against `AuthLimits.loginsWaitingBytesMax`.
         let byteCount: Int
-        /// Called if the password is right.
+        /// Called if the password is correct.
         let next: () throws(CallFailure) -> Void
     }
 
-    /// What the password is known by (`PasswordCache.digest`).
+    /// Identifies the user and password (`PasswordCache.digest`).
     let digest: [UInt8]
-    /// Where the first of the calls comes from.
+    /// The host of the first call, to which the hashing slot is charged.
     let host: String
-    /// Compares; takes long.
+    /// Runs bcrypt, which is slow.
     let matches: @Sendable () -> Bool
-    /// Nil while another loop has the same password compared.
+    /// Nil while another event loop is verifying the same password.
     var slot: HashingSlot?
     fileprivate(set) var logins: [Login] = []
     fileprivate var byteCount = 0
@@ -33,7 +33,7 @@ final class PasswordCheck {
     }
 }
 
-/// What is compared for an event loop; confined to it.
+/// The checks in progress; confined to an event loop.
 struct PasswordChecks {
     // Looked up by digest, never iterated.
     private var checks: [[UInt8]: PasswordCheck] = [:]
@@ -41,9 +41,9 @@ struct PasswordChecks {
 
     subscript(digest: [UInt8]) -> PasswordCheck? { checks[digest] }
 
-    /// Lets a call wait for a check, which may be new; false if too much waits.
+    /// Adds a call to a new or existing check; returns false if too many logins are waiting.
     mutating func add(_ login: PasswordCheck.Login, to check: PasswordCheck) -> Bool {
-        // Whoever repeats one wrong password must not take the room of all others.
+        // Each check has a guaranteed share, so that repeating one wrong password cannot block other logins.
         guard
             byteCount < AuthLimits.loginsWaitingBytesMax
                 || check.byteCount < AuthLimits.loginsWaitingShareBytes
@@ -55,7 +55,7 @@ struct PasswordChecks {
         return true
     }
 
-    /// Forgets a check; returns the calls that waited for it, also those that have ended.
+    /// Removes a check, and returns its calls, including canceled ones.
     mutating func end(_ check: PasswordCheck) -> [PasswordCheck.Login] {
         guard checks[check.digest] === check else { return [] }
         checks[check.digest] = nil

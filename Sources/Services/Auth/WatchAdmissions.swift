@@ -25,7 +25,7 @@ final class WatchAdmissions {
 
     func isConfirmed(_ admission: UInt64) -> Bool { admission <= confirmed }
 
-    /// The number of a watch that was just authorized; a single-node cluster is never stale, and confirms it at once.
+    /// Numbers a newly authorized watch; returns 0, which is always confirmed, on a single-node cluster.
     func admit() -> UInt64 {
         guard !context.status.readsLocally else { return 0 }
         newest += 1

@@ -1,14 +1,13 @@
-// CoordinationService.swift: the Lock and Election services, but for waiting and observing.
-// Belongs here: their short handlers. Never here: the queue (KeyQueue.swift), changes of leaders
-// (LeaderObservation.swift).
-// Source: Rules.md X1-X8; errors of the calls made inside are Unknown with the same text.
+// CoordinationService.swift: the handlers of the Lock and Election services.
+// Belongs here: short handlers. Never here: waiting (KeyQueue.swift), observing leaders (LeaderObservation.swift).
+// Source: Rules.md X1-X8; an internal call's error is returned as Unknown with the same text.
 
 internal import Calls
 internal import Etcd
 
-/// Locks and elections, made of calls of the other services.
+/// Implements locks and elections through internal calls to the other services.
 final class CoordinationService {
-    /// Whose client this is: it holds this service.
+    /// Unowned, because the router owns this service.
     private unowned let router: RequestRouter
     private let replicaClient: ReplicaClient
 
@@ -72,14 +71,14 @@ final class CoordinationService {
         queue.begin()
     }
 
-    /// Puts a leader's value if it still leads (X5).
+    /// Updates a leader's value if it is still the leader (X5).
     private func proclaim(
         _ call: any ServiceCall, _ request: ProclaimRequest
     ) throws(CallFailure) {
         guard let leader = request.leader else { throw CallFailure(.leaderFieldMissing) }
         let put = PutRequest.with {
             ($0.key, $0.value, $0.lease) = (leader.key, request.value, leader.lease)
-            // Who names none must not leave a key behind that never ends, and nobody could lead after it.
+            // Keep the key's lease if none is given: a key that never expires would block all later candidates.
             $0.ignoreLease = leader.lease == 0
         }
         let proclamation = TxnRequest.with {
@@ -124,7 +123,7 @@ final class CoordinationService {
         observation.begin()
     }
 
-    /// Ends a call with what came of the one made inside.
+    /// Finishes a call with the result of its internal call.
     private func respond<Outcome>(
         _ call: any ServiceCall, _ result: Result<Outcome, RPCStatus>,
         _ write: (inout ProtoWriter, Outcome) -> Void

@@ -1,21 +1,20 @@
-// InnerCall.swift: a call that the server makes of itself, in the name of a client's call.
-// Belongs here: one answer, or the messages of one watch. Never here: what they are for.
-// Source: etcd's Lock and Election are clients of its KV, Lease and Watch services (X1-X8), so that
-// every check a client meets there holds here too.
+// InnerCall.swift: calls that the server makes to its own services on behalf of a client.
+// Belongs here: collecting one response, or the messages of one watch. Never here: what the calls are used for.
+// Source: etcd's Lock and Election are clients of its KV, Lease and Watch services (X1-X8), so the same checks apply.
 
 internal import Calls
 internal import Etcd
 internal import Member
 
-/// A call of one answer; confined to its event loop.
+/// An internal unary call; confined to its event loop.
 final class InnerCall: ServiceCall {
     let credentials: Credentials
     let load: ConnectionLoad?
-    /// Where its client is, if no call of it tells.
+    /// The address of the client on whose behalf the call is made.
     let remoteAddress: String?
-    /// When the client gives up; nil for what is to be done however late.
+    /// The client's deadline; nil if the call should run however late.
     let expires: Tick?
-    /// Whether anybody wants to know what became of it.
+    /// False for a cleanup call, whose result no client waits for.
     let isAwaited: Bool
     var charge: MemoryCharge?
     var work = CallWork.none
@@ -24,7 +23,7 @@ final class InnerCall: ServiceCall {
     private var message: [UInt8] = []
     private var completion: ((Result<[UInt8], RPCStatus>) -> Void)?
 
-    /// - Parameter load: of the connection of the client's call.
+    /// - Parameter load: the load of the client's connection.
     init(
         with credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
         expires: Tick?, isAwaited: Bool,
@@ -56,14 +55,14 @@ final class InnerCall: ServiceCall {
     }
 }
 
-/// A watch stream with one watch; confined to its event loop.
+/// An internal watch stream with a single watch; confined to its event loop.
 final class InnerWatch: ServiceCall {
-    /// The client's call, in whose name this one is made.
+    /// The client's call, on whose behalf the watch is made.
     let outer: any ServiceCall
     var work = CallWork.none
     private let environment: any LoopEnvironment
     private let memory: ClientMemory
-    /// Nil once the watch is over.
+    /// Nil once the watch is closed.
     private var onMessage: ((Result<[UInt8], RPCStatus>) -> Void)?
 
     init(
@@ -78,15 +77,15 @@ final class InnerWatch: ServiceCall {
     var credentials: Credentials { outer.credentials }
     var isOpen: Bool { onMessage != nil }
 
-    /// Whoever does not take what the watch leads to holds the watch back.
+    /// Passes back-pressure from the outer call's client on to the watch.
     var bufferedBytes: Int { outer.bufferedBytes }
 
     func send(_ message: consuming [UInt8]) {
         let bytes = message
         var pending = Optional((bytes, MemoryCharge(bytes.count, to: memory)))
-        // The hub is in the middle of its work, and what follows may close this watch.
+        // Deferred, because `WatchHub` is in the middle of a delivery and the callback may close this watch.
         environment.later { [weak self] in
-            // An event loop frees its tasks only after all have run, and by then each message has been copied.
+            // Take the bytes out to free them now: an event loop releases its tasks only after all have run.
             guard let (bytes, charge) = pending.take() else { return }
             withExtendedLifetime(charge) { self?.onMessage?(.success(bytes)) }
         }
@@ -107,16 +106,15 @@ final class InnerWatch: ServiceCall {
         }
     }
 
-    /// Nothing is told any more.
     func close() { onMessage = nil }
 }
 
 extension RequestRouter {
-    /// Makes a call in the name of another; `then` gets the answer, perhaps at once.
+    /// Makes an internal call on behalf of `outer`; `then` gets the result, possibly before this returns.
     ///
     /// - Parameters:
-    ///   - credentials: nil for those of the other call.
-    ///   - isAwaited: whether it is worth nothing without its answer.
+    ///   - credentials: nil to use those of `outer`.
+    ///   - isAwaited: false for cleanup, which has to run even after the deadline of `outer`.
     func callInternally<Outcome: WireDecodable>(
         _ method: Method, _ request: some WireMessage, for outer: any ServiceCall,
         with credentials: Credentials? = nil, isAwaited: Bool = true,
@@ -131,13 +129,13 @@ extension RequestRouter {
         receive(call, method, request.encoded())
     }
 
-    /// Watches in the name of a call, until `stop`; `then` gets each message in a turn of its own.
+    /// Watches on behalf of `outer` until `stop` is called; `then` gets each message in a later turn.
     func observe(
         _ request: WatchCreateRequest, for outer: any ServiceCall,
         _ then: @escaping (Result<ReceivedWatchResponse, RPCStatus>) -> Void
     ) -> InnerWatch {
         var request = request
-        // A large revision then comes in messages of its own, and never in parts.
+        // A large revision then arrives as several complete messages; `InnerWatch` does not support `sendPart`.
         request.fragment = true
         let watch = InnerWatch(in: outer, context: context) { result in
             then(result.flatMap { RequestRouter.decodeResponse($0) })
@@ -147,7 +145,7 @@ extension RequestRouter {
         return watch
     }
 
-    /// Ends a watch made by `observe`.
+    /// Cancels a watch created by `observe`.
     func stop(_ watch: InnerWatch) {
         watch.close()
         cancel(watch.work)

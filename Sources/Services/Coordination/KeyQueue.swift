@@ -1,31 +1,28 @@
-// KeyQueue.swift: a place in the queue under a name: the oldest key's owner holds the lock, or leads.
-// Belongs here: entering, waiting, leaving. Never here: what the first does then
-// (CoordinationService.swift).
-// Source: Rules.md X1, X2, X4. The key is NAME/LEASE, put only if it is not there; the queue's
-// order is that of the keys' create revisions.
+// KeyQueue.swift: the wait queue of a lock or election; the owner of the oldest key holds the lock, or leads.
+// Belongs here: entering, waiting, leaving. Never here: the response on acquisition (CoordinationService.swift).
+// Source: Rules.md X1, X2, X4. The key is NAME/LEASE, put only if it is absent; keys are ordered by create revision.
 //
 //   entering --(own key is the oldest)--> first
-//      \--(an older key)--> waiting --(it was deleted: look again)--> first, once its key still stands
-//   waiting --cancel, failure--> gone, and the own key with it
+//      \--(an older key)--> waiting --(it was deleted: check again)--> first, if the own key still exists
+//   waiting --cancel, failure--> own key deleted
 //
-// Invariant: calls with the same lease share a key. Once it is the oldest any of them may be first by it: then none
-// of them deletes it.
+// Invariant: calls with the same lease share a key. Once that key is the oldest, any of those calls may hold the lock
+// through it, so none of them deletes it.
 
 internal import Calls
 internal import Etcd
 internal import Member
 
-/// One caller's place in a queue; confined to its event loop.
+/// One caller's position in a queue; confined to its event loop.
 package final class KeyQueue {
-    /// What the caller has once its key is the oldest.
+    /// The result of an acquisition.
     struct Entry {
-        /// The caller's key.
         let key: Bytes
         let createRevision: Int64
         let lease: Int64
-        /// Of the transaction that entered the queue.
+        /// The header of the transaction that entered the queue.
         let enqueueHeader: ResponseHeader
-        /// Of the read that found the own key first, after waiting; else as `entered`.
+        /// The header of the last read after waiting; equal to `enqueueHeader` if the caller did not wait.
         let acquireHeader: ResponseHeader
     }
 
@@ -37,20 +34,20 @@ package final class KeyQueue {
     private let expiredMessage: String
 
     private var lease: Int64
-    /// Whether the server made the lease: then no other call has it.
+    /// Whether the server granted the lease, in which case no other call shares the key.
     private let hasServerLease: Bool
     private var key = Bytes()
     private var createRevision: Int64 = 0
     private var enqueueHeader = ResponseHeader.empty
-    /// Who entered the queue; nil where calls are not checked.
+    /// The user who entered the queue; nil if auth is disabled.
     private var user: String?
     private var watch: InnerWatch?
     private var isFinished = false
 
     /// - Parameters:
-    ///   - lease: the caller's lease; 0 for one that the server makes (X2).
-    ///   - value: what a candidate says; it replaces what its key says already. Nil for a lock.
-    ///   - expiredMessage: what the caller is told when its own key went while it waited.
+    ///   - lease: the caller's lease; 0 makes the server grant one (X2).
+    ///   - value: a candidate's value, which replaces that of an existing key; nil for a lock.
+    ///   - expiredMessage: the error text if the caller's key is deleted while it waits.
     ///   - onAcquired: called once, when the caller's key is the oldest.
     init(
         _ router: RequestRouter, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
@@ -81,13 +78,13 @@ package final class KeyQueue {
         }
     }
 
-    /// The life of a lease that the server makes; nobody keeps it alive (X2).
+    /// The TTL of a lease that the server grants; such a lease is never renewed (X2).
     private static let leaseSeconds: Int64 = 60
 
     // MARK: entering
 
     private func enter() {
-        // With a sign where it is negative, as etcd writes it.
+        // A negative lease ID is written with a minus sign, as in etcd.
         key = Bytes(prefix.array + Array(String(lease, radix: 16).utf8))
         let own = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
         let put = PutRequest.with {
@@ -100,7 +97,7 @@ package final class KeyQueue {
             $0.failure = [.range(own), oldest]
         }
         if let value {
-            // The same lease again, with another value: at once, or the old one would be announced first (X4).
+            // Update an existing key's value in the same transaction, or observers could see the old one first (X4).
             let isSame = Compare.with {
                 ($0.target, $0.key, $0.operand) = (.value, key, .value(value))
             }
@@ -122,8 +119,8 @@ package final class KeyQueue {
         if !response.succeeded, let existing = response.operations.first?.kvs.first {
             createRevision = existing.createRevision
         }
-        // The client left while the answer was on its way. It may have asked again with the same lease: that call has
-        // found the key, and waits or holds by it.
+        // The client canceled while the transaction ran. Keep the key if the lease is the client's: a retry with that
+        // lease may already be waiting, or holding the lock, through the same key.
         guard !isFinished else {
             if hasServerLease { leave() }
             return
@@ -136,7 +133,7 @@ package final class KeyQueue {
 
     // MARK: waiting
 
-    /// Looks for the key just before the own one, and waits until that is deleted.
+    /// Finds the key just ahead of the caller's in the queue, and waits for its deletion.
     private func waitForOlder() {
         var request = KeyQueue.oldest(under: prefix, keysOnly: true)
         request.sortOrder = .descend
@@ -177,7 +174,7 @@ package final class KeyQueue {
         router.stop(watch)
     }
 
-    /// Whether the own key still stands: its lease may have ended meanwhile.
+    /// Checks that the caller's key still exists: its lease may have expired during the wait.
     private func verifyOwnKey() {
         let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
         router.callInternally(.range, request, for: call) { [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
@@ -193,7 +190,7 @@ package final class KeyQueue {
         }
     }
 
-    // MARK: the end
+    // MARK: finishing
 
     private func finish(_ acquireHeader: ResponseHeader) {
         isFinished = true
@@ -203,7 +200,7 @@ package final class KeyQueue {
                 acquireHeader: acquireHeader))
     }
 
-    /// Errors of the calls made inside are Unknown with the same text, as etcd passes them on (X3).
+    /// Leaves the queue and fails the call; the status is Unknown with the original text, as in etcd (X3).
     private func fail(_ status: RPCStatus) {
         guard !isFinished else { return }
         isFinished = true
@@ -220,12 +217,10 @@ package final class KeyQueue {
         leave()
     }
 
-    /// Deletes the own key; if every attempt fails, the key lasts as long as its lease.
+    /// Deletes the caller's key; if every attempt fails, the key lasts as long as its lease.
     ///
-    /// With a client's lease only as long as there is an older one: else another call with that lease may have been
-    /// told that it is first.
-    ///
-    /// The token it was put with may have ended, perhaps that is why the caller leaves: others must not wait for that.
+    /// With a client's lease, the key is deleted only if an older key exists: otherwise another call with that lease
+    /// may already hold the lock. The deletion runs as `user`, because the caller's token may have expired.
     private func leave(attempt: UInt64 = 1) {
         guard createRevision != 0 else { return }
         var deletion = KeyQueue.deletion(of: key, createRevision)
@@ -253,12 +248,12 @@ package final class KeyQueue {
         }
     }
 
-    /// Requests fail during an election or under overload; the deletion is guarded, so it can be repeated.
+    /// Requests fail during an election or under overload; the deletion is conditional, so retrying is safe.
     private static let leaveAttemptsMax: UInt64 = 8
 
     // MARK: requests
 
-    /// The key under a prefix that was made first.
+    /// A request for the key with the lowest create revision under a prefix.
     static func oldest(under prefix: Bytes, keysOnly: Bool = false) -> RangeRequest {
         .with {
             ($0.key, $0.rangeEnd, $0.limit) = (prefix, end(of: prefix), 1)
@@ -266,7 +261,7 @@ package final class KeyQueue {
         }
     }
 
-    /// Where the keys under a prefix, which ends with a slash, end.
+    /// The range end for a prefix that ends with a slash.
     static func end(of prefix: Bytes) -> Bytes {
         Bytes(prefix.array.dropLast() + [UInt8(ascii: "/") + 1])
     }
@@ -278,7 +273,7 @@ package final class KeyQueue {
         }
     }
 
-    /// Deletes a key if it is still the one made at a revision.
+    /// A transaction that deletes a key only if its create revision is unchanged.
     static func deletion(of key: Bytes, _ createRevision: Int64) -> TxnRequest {
         .with {
             $0.compare = [compare(key, createRevision: createRevision)]

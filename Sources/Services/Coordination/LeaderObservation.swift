@@ -1,9 +1,9 @@
-// LeaderObservation.swift: who leads under a name, and each change of it, as a stream.
-// Belongs here: reading the first key, then watching it. Never here: the queue (KeyQueue.swift).
+// LeaderObservation.swift: streams the current leader of an election, and every change.
+// Belongs here: reading the oldest key, then watching it. Never here: the queue (KeyQueue.swift).
 // Source: Rules.md X6.
 //
-//   looking --(a first key)--> following its puts --(it was deleted)--> looking
-//   looking --(none)--> awaiting the first put under the name --> looking
+//   reading --(a key exists)--> following its puts --(it was deleted)--> reading
+//   reading --(no key)--> awaiting the first put under the name --> reading
 
 internal import Calls
 internal import Etcd
@@ -40,7 +40,7 @@ package final class LeaderObservation {
         }
     }
 
-    /// Waits until there is a key under the name.
+    /// Waits until the election has a candidate.
     private func waitForFirst(from revision: Int64) {
         let request = WatchCreateRequest.with {
             ($0.key, $0.rangeEnd) = (prefix, KeyQueue.end(of: prefix))
@@ -53,7 +53,7 @@ package final class LeaderObservation {
         }
     }
 
-    /// Sends what the leader proclaims until its key goes.
+    /// Sends each value that the leader proclaims, until its key is deleted.
     private func follow(_ key: Bytes, from revision: Int64) {
         watch(.with { $0.key = key }, from: revision) { [self] response in
             for event in response.events {
@@ -82,7 +82,7 @@ package final class LeaderObservation {
                 guard response.compactRevision != 0 else {
                     return fail(RPCStatus(.unknown, response.cancelReason))
                 }
-                // The history it was to read is gone: only the present counts.
+                // The watch's start revision was compacted: restart from the current leader.
                 readLeader()
             case .success(let response): then(response)
             case .failure(let status): fail(status)

@@ -6,7 +6,7 @@ internal import Etcd
 internal import Member
 
 extension LoopContext {
-    /// Charges a request to its call, or refuses it; the charge for the call covers a tiny one.
+    /// Charges a request's memory to its call, or refuses it; a tiny request is covered by the per-call charge.
     ///
     /// - Parameter isLongLived: whether the client decides how long the call lasts, as with a lock.
     func admit(_ call: any ServiceCall, bytes: Int, isLongLived: Bool = false) throws(CallFailure) {
@@ -39,7 +39,7 @@ extension LoopContext {
         return MemoryCharge(bytes, to: memory.memory, isLongLived: true)
     }
 
-    /// Whether metrics or a status report may be sent; they go before other reads, because they explain a shortage.
+    /// Whether metrics or a status report may be sent; these have priority over reads, as they explain a shortage.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
         memory.memory.record(.requestRefused, client: client)
@@ -58,7 +58,7 @@ extension LoopContext {
 }
 
 extension MemoryShortage {
-    /// What a status of the replica stands for; nil if it has nothing to do with memory.
+    /// The shortage that an error from the replica indicates; nil if the error is unrelated to memory.
     init?(_ status: RPCStatus) {
         switch EtcdError(rawValue: status.message) {
         case .tooManyRequests: self = .requestRefused

@@ -40,7 +40,7 @@ final class MemoryQueue {
         schedule()
     }
 
-    /// Forgets all waiters: the loop has ended.
+    /// Drops all waiters when the event loop has stopped.
     func abandon() { waiters = [] }
 
     private func schedule() {

@@ -1,4 +1,4 @@
-// QueryService.swift: SQL on this member's state; a background thread waits for each message of a response.
+// QueryService.swift: runs SQL queries on this member's state; background threads wait for the worker process.
 // Belongs here: permissions, the deadline, flow control, the status. Never here: what SQL may read (Query/).
 
 internal import Calls
@@ -7,13 +7,13 @@ internal import Member
 internal import Query
 internal import Storage
 
-/// A question in SQL on its way; confined to its event loop.
+/// An SQL query in progress; confined to its event loop.
 package final class QueryOperation {
     let call: any ServiceCall
     let query: Query
-    /// Whether a thread reads a part.
+    /// Whether a background thread is waiting for the next part of the result.
     var isReading = false
-    /// For its worker, which is in the member's cgroup.
+    /// The memory of the worker process, which counts against the member's cgroup.
     let charge: MemoryCharge
 
     init(_ call: any ServiceCall, _ query: Query, charge: MemoryCharge) {
@@ -21,7 +21,7 @@ package final class QueryOperation {
     }
 }
 
-/// The questions of one event loop; confined to it.
+/// Serves the SQL queries of one event loop; confined to that loop.
 final class QueryService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -33,10 +33,9 @@ final class QueryService {
 
     var handlers: [Method: MethodHandler] { [.query: MethodHandler(execute)] }
 
-    /// The most time that a question gets; a client may give it less.
+    /// The time limit of a query; a client's deadline may be shorter.
     private static let queryMilliseconds: UInt64 = 60_000
 
-    /// Answers a question in SQL.
     private func execute(_ call: any ServiceCall, _ request: QueryRequest) throws(CallFailure) {
         guard !request.isLocal else { return try begin(call, request.sql) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
@@ -61,8 +60,8 @@ final class QueryService {
         } catch {
             throw CallFailure(status(of: error))
         }
-        // The check on arrival may have seen an older state. This one follows the pin, so it sees every change of
-        // users and roles that precedes the data which the query reads.
+        // The check on arrival may have seen an older state. This check runs after the query's state is pinned, so it
+        // sees every auth change that precedes the data.
         let view = try context.reading { _, view in view }
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
@@ -95,7 +94,7 @@ final class QueryService {
         }
     }
 
-    /// Has the next part read, if the client has room for it.
+    /// Fetches the next part of the result on a background thread, unless the client's buffer is full.
     func advance(_ operation: QueryOperation) {
         let (call, query) = (operation.call, operation.query)
         guard !operation.isReading, call.isOpen, call.bufferedBytes < LongReads.partsBufferedMax
@@ -115,13 +114,13 @@ final class QueryService {
         replicaClient.end(call, status(of: .tooMany))
     }
 
-    /// Kills the worker of a call that has ended, and has a background thread wait for its exit.
+    /// Kills the worker of a finished call, and waits for its exit on a background thread.
     func cancel(_ operation: QueryOperation) {
         let query = operation.query
         query.stop()
         guard !operation.isReading, !query.isFinished else { return }
         operation.isReading = true
-        // If no thread takes it, the query waits for its worker when it is released.
+        // If the background queue is full, the query reaps its worker on deinitialization.
         _ = context.environment.background({ query.next() }) { _ in }
     }
 

@@ -11,9 +11,9 @@ package struct V2Client {
     let credentials: Credentials
     let load: ConnectionLoad?
     let remoteAddress: String?
-    /// Who it is among the users of API v2; nil if it did not say.
+    /// The authenticated v2 user; nil if there is none.
     let login: V2Login?
-    /// What it knows of a discovery service; nil for nothing.
+    /// The discovery token that the client presented, if any.
     private(set) var token: V2Token?
 
     package init(
@@ -24,7 +24,7 @@ package struct V2Client {
         (self.remoteAddress, self.login) = (remoteAddress, login)
     }
 
-    /// Somebody who knows a token, and is nobody else.
+    /// A client whose only credential is a discovery token.
     package init(discoveryToken token: V2Token, load: ConnectionLoad?) {
         self.init(credentials: Credentials(), load: load)
         self.token = token
@@ -32,10 +32,10 @@ package struct V2Client {
 }
 
 extension RequestRouter {
-    /// Refuses whoever is not "root" where the calls of v3 are checked: API v2 is no way around its users.
+    /// Requires the root role while v3 auth is enabled, so that API v2 cannot bypass v3 permissions.
     ///
-    /// - Parameter view: a state that was read, and whose users count; nil for what is published now.
-    /// - Returns: whether they are: then those of API v2 have no say.
+    /// - Parameter view: the state that was read; nil for the newest published state.
+    /// - Returns: whether v3 auth is enabled, in which case v2 permissions are ignored.
     @discardableResult
     func admitV2(
         _ client: V2Client, reading view: StoreView? = nil
@@ -52,15 +52,13 @@ extension RequestRouter {
         return true
     }
 
-    /// The user who asks, as the audit log tells it; nil where there is none.
+    /// The calling user, for the audit log; nil if the client is anonymous.
     package func userName(of client: V2Client) -> String? {
         if let login = client.login { return String(decoding: login.name.array, as: UTF8.self) }
         return userName(of: callV2(client) { (_: Result<V2Response, RPCStatus>) in })
     }
 
-    /// A call of API v2.
-    ///
-    /// - Parameter report: gets the answer, once.
+    /// Creates an internal call for an API v2 request; `completion` is called once.
     func callV2<Outcome: WireDecodable>(
         _ client: V2Client, _ completion: @escaping (Result<Outcome, RPCStatus>) -> Void
     ) -> InnerCall {
@@ -72,19 +70,19 @@ extension RequestRouter {
         }
     }
 
-    /// Has the leader carry out a command.
+    /// Submits a write command to the leader.
     package func changeV2(
         _ command: V2Command, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
         let call = callV2(client) { (result: Result<V2Response, RPCStatus>) in
-            // An older release that leads all the same takes it for the end of a lease.
+            // A leader of a release without API v2 mistakes the command for a lease expiry.
             let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
             completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }
         do throws(CallFailure) {
             if context.status.hasMemberWithoutV2Users {
-                // That may lead, and checks nobody.
+                // That member may be the leader and would not check v2 permissions, so check them here.
                 let verdict = try authorizeV2(V2AccessRequirement(of: command), by: client)
                 guard verdict == .empty else {
                     replicaClient.complete(call, verdict.encoded())
@@ -98,7 +96,7 @@ extension RequestRouter {
         return call
     }
 
-    /// Hands a command to the leader, whose answer ends the call.
+    /// Submits a command to the leader, whose response completes the call.
     func submit(
         _ command: V2Command, for call: InnerCall, by client: V2Client
     ) throws(CallFailure) {
@@ -122,8 +120,8 @@ extension RequestRouter {
     /// Reads a key or a directory.
     ///
     /// - Parameters:
-    ///   - need: what its client has to be allowed.
-    ///   - isLinearizable: whether it has to show every change that was acknowledged before.
+    ///   - need: the permission that the client must have.
+    ///   - isLinearizable: whether the read must reflect every write acknowledged before it.
     package func readV2(
         _ path: V2Path, _ need: V2AccessRequirement, isRecursive: Bool, isLinearizable: Bool,
         by client: V2Client, _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
@@ -157,14 +155,14 @@ extension RequestRouter {
         }
     }
 
-    /// Refuses a read for whose response there is no memory.
+    /// Refuses a read if there is no memory for its response.
     func admitV2(responseBytes: Int, for client: V2Client) throws(CallFailure) {
         guard !context.memory.admits(response: responseBytes) else { return }
         context.memory.memory.record(.requestRefused, client: client.remoteAddress ?? "")
         throw CallFailure(.tooManyRequests)
     }
 
-    /// Answers the commonest request, for a key that is just there; nil if it is not that.
+    /// The fast path for reading one existing key; returns nil if the request needs the general path.
     private func readKeyV2(
         _ path: V2Path, by client: V2Client
     ) throws(CallFailure) -> V2Response? {
@@ -173,7 +171,7 @@ extension RequestRouter {
         }
         do throws(StorageError) {
             return try context.store.readSingleStatement { (keys, view) throws(StorageError) in
-                // Users of v3 that came just now are looked at by the longer way.
+                // If v3 auth has just changed, the general path checks permissions.
                 try V2Reader(keys.tree).plainResponse(at: path) { auth.isCurrent(view()) }
             }
         } catch {
@@ -182,7 +180,7 @@ extension RequestRouter {
         }
     }
 
-    /// Tells whether a client may have what it needs, by the users as every change before has left them.
+    /// Checks a client's permission with a linearizable read.
     package func checkV2(
         _ need: V2AccessRequirement, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
@@ -192,12 +190,12 @@ extension RequestRouter {
         }
     }
 
-    /// Why a client may not have what it needs, by the users as they are here; empty if it may.
+    /// Checks a client's permission on local state; returns the refusal, or an empty response if access is granted.
     func authorizeV2(_ need: V2AccessRequirement, by client: V2Client) throws(CallFailure) -> V2Response {
         try readingV2(need, by: client) { _ throws(V2Failure) in .empty }
     }
 
-    /// - Returns: the call that waits for what has to be known first; nil if the answer is given.
+    /// - Returns: the pending call if the read has to wait; nil if `completion` was already called.
     func respondV2(
         isLinearizable: Bool, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void,
@@ -217,7 +215,7 @@ extension RequestRouter {
         return call
     }
 
-    /// Makes a call of API v3 for a client of API v2.
+    /// Makes an API v3 call on behalf of an API v2 client.
     package func callV3<Outcome: WireDecodable>(
         _ method: Method, _ request: some WireMessage, by client: V2Client,
         _ completion: @escaping (Result<Outcome, RPCStatus>) -> Void
@@ -227,7 +225,7 @@ extension RequestRouter {
         return call
     }
 
-    /// How many keys have ended because their time was over.
+    /// The number of v2 keys that have expired so far.
     package func expiredKeyCountV2() throws(CallFailure) -> Int64 {
         guard context.status.totalBytes > 0 else { return 0 }
         return try context.reading { (keys, _) throws(StorageError) in
@@ -235,7 +233,7 @@ extension RequestRouter {
         }
     }
 
-    /// Reads the tree for a client that may have what it needs, in the state that is read.
+    /// Reads the tree after checking the client's permission in the same state.
     package func readingV2(
         _ need: V2AccessRequirement, by client: V2Client, _ body: (V2Reader) throws(V2Failure) -> V2Response
     ) throws(CallFailure) -> V2Response {
@@ -245,12 +243,12 @@ extension RequestRouter {
             if !isAdministrator { try reader.check(need, client.login) }
             return try body(reader)
         }
-        // What was read may be newer than the users that were asked.
+        // The state that was read may be newer than the v3 permissions checked above.
         try admitV2(client, reading: view)
         return response
     }
 
-    /// Reads the tree as it is here; a refusal becomes its answer.
+    /// Reads the local tree without a permission check; a v2 error is returned as a response.
     func readingV2(
         _ body: (V2Reader) throws(V2Failure) -> V2Response
     ) throws(CallFailure) -> V2Response {

@@ -8,9 +8,7 @@ package import Member
 internal import Storage
 
 extension RequestRouter {
-    /// What a user of API v2 has to prove; nil where requests are not checked.
-    ///
-    /// - Returns: without a hash if there is no such user.
+    /// A v2 user's name and password hash, which is empty for an unknown user; nil if v2 auth is disabled.
     func userV2(_ name: [UInt8]) throws(CallFailure) -> V2Login? {
         guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, _) throws(StorageError) in
@@ -21,13 +19,13 @@ extension RequestRouter {
             } catch .store(let failure) {
                 throw failure
             } catch {
-                // What can't be read is nobody.
+                // Treat a record that cannot be decoded as an unknown user.
                 return V2Login(name: name, hash: [])
             }
         }
     }
 
-    /// Answers a question about users, roles, or whether requests are checked; anybody may ask for the last.
+    /// Reads users, roles or the auth status; only the auth status needs no root role.
     package func readV2(
         _ account: V2Account, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
@@ -41,9 +39,9 @@ extension RequestRouter {
         }
     }
 
-    /// Has the leader change a user, a role, or whether requests are checked.
+    /// Submits a change of a user, a role or the auth status to the leader.
     ///
-    /// - Parameter body: what is to become of it, as JSON; nil if it goes.
+    /// - Parameter body: the request's JSON; nil for a deletion.
     package func changeV2(
         _ account: V2Account, _ body: [UInt8]?, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
@@ -53,9 +51,9 @@ extension RequestRouter {
             guard !context.status.hasMemberWithoutV2Users else {
                 throw CallFailure(Self.usersUnsupportedByMember)
             }
-            // Nothing is read, and no password hashed, for just anybody.
+            // Authorize first, so that unauthorized clients cannot cause parsing or hashing.
             let verdict = try authorizeV2(.root, by: client)
-            // Parsed, a list of short names takes ten times its size.
+            // A list of short names takes ten times its size once it is parsed.
             guard verdict.refusal != nil || body?.count ?? 0 <= context.limits.responseBytesMax / 8
             else {
                 context.note(.tooLarge, of: call)
@@ -77,7 +75,7 @@ extension RequestRouter {
         return call
     }
 
-    /// Hands a user to the leader, with the hash of its password in the place of that.
+    /// Replaces a user's password with its hash, and submits the command to the leader.
     private func submit(
         _ user: V2User, _ command: V2Command, for call: InnerCall, by client: V2Client
     ) throws(CallFailure) {
@@ -89,7 +87,7 @@ extension RequestRouter {
         }
     }
 
-    /// What a body asks for, checked in etcd's order; of a user also the user, whose password is still one.
+    /// Parses and validates a body in etcd's order; a returned user still has its plaintext password.
     private static func change(
         _ account: V2Account, _ body: [UInt8]?
     ) -> Result<(command: V2Command, user: V2User?), V2AccountRefusal> {

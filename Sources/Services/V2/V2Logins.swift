@@ -1,28 +1,28 @@
-// V2Logins.swift: who asks something over API v2.
-// Belongs here: names and passwords, which clients of v2 send with each request. Never here: whether they are right
-// (Auth/LoginService.swift), what anybody may do (RequestRouter+V2.swift, Member/V2).
-// While the calls of v3 are checked, they are those of its users; else those of v2's own, if there are any.
+// V2Logins.swift: authenticates API v2 requests.
+// Belongs here: the name and password that v2 clients send with each request. Never here: verifying passwords
+// (Auth/LoginService.swift), permissions (RequestRouter+V2.swift, Member/V2).
+// While v3 auth is enabled, the credentials are those of a v3 user; otherwise those of a v2 user.
 
 package import Calls
 internal import Etcd
 internal import Member
 
-/// Why somebody is not let in.
+/// Why a v2 request was not authenticated.
 package enum V2Refusal: Error {
-    /// It has not proven to be somebody who is.
+    /// The credentials are missing, malformed or insufficient.
     case credentials
-    /// Its name or its password is wrong.
+    /// The name or password is wrong.
     case password(name: String)
-    /// Nobody knows.
+    /// The credentials could not be checked.
     case failure(RPCStatus)
 }
 
-/// The tokens behind names and passwords; confined to its event loop.
+/// Authenticates v2 clients, and caches the v3 tokens of their passwords; confined to its event loop.
 package final class V2Logins {
     private let router: RequestRouter
-    /// By a digest of what was sent; looked up, never iterated.
+    /// Keyed by a digest of the Authorization header; looked up, never iterated.
     private var tokens: [[UInt8]: String] = [:]
-    /// Of the users that they belong to: a JWT does not tell that its user has another password since.
+    /// The auth revision of `tokens`; a change clears the cache, because a JWT does not reflect a password change.
     private var revision: UInt64 = 0
 
     private static let tokensMax = 1000
@@ -31,13 +31,13 @@ package final class V2Logins {
         self.router = router
     }
 
-    /// Lets a client in, or refuses it.
+    /// Authenticates a client, and passes the result to `next`.
     ///
     /// - Parameters:
-    ///   - authorization: the header of that name: a token of v3, or name and password as browsers send them.
-    ///   - commonName: that of its verified certificate.
-    ///   - isOpen: whether it asks for something that v2's own users keep from nobody.
-    /// - Returns: the login that it waits for; nil if `next` was called.
+    ///   - authorization: the Authorization header: a v3 token, or Basic credentials.
+    ///   - commonName: the common name of the client's verified certificate.
+    ///   - isPublic: whether v2 auth allows the request without credentials.
+    /// - Returns: the pending login, or nil if there is none to wait for.
     package func admit(
         authorization: String?, commonName: String?, isPublic: Bool, from remoteAddress: String,
         load: ConnectionLoad?, _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
@@ -106,9 +106,9 @@ package final class V2Logins {
         }
     }
 
-    // MARK: v2's own users
+    // MARK: v2 users
 
-    /// Finds out who somebody is among the users of API v2, if requests are checked.
+    /// Authenticates a client as a v2 user, if v2 auth is enabled.
     private func identify(
         _ authorization: String?, _ commonName: String?, _ anonymous: V2Client,
         _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
@@ -144,7 +144,7 @@ package final class V2Logins {
         return call.isOpen ? call : nil
     }
 
-    /// Whoever has a certificate with a user's name is that user; others are nobody.
+    /// Authenticates the v2 user that a certificate names; without such a user, the client stays anonymous.
     private func identifyByCertificate(
         _ commonName: String?, _ anonymous: V2Client
     ) throws(CallFailure) -> V2Client {
@@ -156,7 +156,6 @@ package final class V2Logins {
 }
 
 extension V2Client {
-    /// The same client, who has proven to be somebody.
     fileprivate func authenticated(_ login: V2Login) -> V2Client {
         V2Client(
             credentials: credentials, load: load, remoteAddress: remoteAddress, login: login)
@@ -164,7 +163,7 @@ extension V2Client {
 }
 
 extension AuthenticateRequest {
-    /// Name and password of a header of that name, as browsers send them; nil if it has none.
+    /// Parses a Basic Authorization header; nil if the header has another form.
     package init?(authorization: String) {
         let scheme = "basic "
         guard authorization.lowercased().hasPrefix(scheme),
@@ -178,7 +177,6 @@ extension AuthenticateRequest {
     }
 }
 
-/// The answer of Authenticate.
 private struct DecodedAuthenticateResponse: WireDecodable {
     var token = ""
 

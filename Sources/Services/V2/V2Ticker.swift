@@ -1,34 +1,33 @@
-// V2Ticker.swift: has the leader end the keys of API v2 whose time is over.
-// Belongs here: when to look. Never here: what ends (Member/V2, V2Expiry.swift): the leader decides by its own clock.
-// One loop of a member looks twice a second, and reads only if something has changed or is due.
+// V2Ticker.swift: prompts the leader to expire API v2 keys.
+// Belongs here: when to prompt. Never here: which keys expire; the leader's clock decides (Member/V2, V2Expiry.swift).
+// One event loop per member polls twice a second, and reads the store only if the applied index has changed.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// Looks for keys that are due; confined to one event loop.
+/// Polls for keys that are due to expire; confined to one event loop.
 package final class V2Ticker {
     private let context: LoopContext
     private let reportLeader: (UInt64) -> Void
-    /// What was read last.
+    /// The applied index when the store was last read.
     private var lastReadIndex: UInt64 = 0
     private var term: UInt64 = 0
     private var nextExpiry: Int64?
-    /// The time that was written down last, and when this member first saw it.
+    /// The last persisted time of the v2 tree, and when this member first saw it.
     private var written: (time: Int64, seen: Tick)?
 
-    /// How often it looks, in milliseconds.
     private static let intervalMilliseconds: UInt64 = 500
-    /// How much longer others wait than the leader, which may not serve API v2 itself.
+    /// Followers prompt too, after this extra delay, because the leader may not serve API v2 itself.
     private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
-    /// - Parameter reportLeader: told the leader at each look; 0 is none.
+    /// - Parameter reportLeader: called on each poll with the leader's ID, or 0 if there is no leader.
     package init(router: RequestRouter, reportLeader: @escaping (UInt64) -> Void) {
         context = router.context
         self.reportLeader = reportLeader
     }
 
-    /// Looks now, and then again and again as long as anybody holds this.
+    /// Polls now, and then periodically until the ticker is released.
     package func run() {
         check()
         context.environment.after(milliseconds: Self.intervalMilliseconds) { [weak self] in self?.run() }
@@ -43,11 +42,11 @@ package final class V2Ticker {
             read(now)
         }
         guard let nextExpiry, let written, context.status.leader != 0 else { return }
-        // A new leader counts from its first command on.
+        // A new leader's expiry clock starts with its first command, so it sends one at once.
         let isNewTerm = context.status.term != term
         let time = written.time + Int64(now.since(written.seen)) * 1_000_000
         let isLeading = context.status.leader == context.identity.memberID
-        // A leader of an older release can't end them.
+        // The leader may run a release without API v2, which cannot expire keys.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
         let due = min(nextExpiry, written.time + V2Limits.timeLagMax) + (isLeading ? 0 : Self.followerDelayNanoseconds)
         guard time >= due || isNewTerm && isLeading else { return }

@@ -1,24 +1,24 @@
 // V2Watches.swift: the watches of API v2 on one event loop.
-// Belongs here: who waits, and what comes next. Never here: which events concern a watch (V2WatchFilter), HTTP.
-// The replica says once that a newer state is published; the loop reads what happened from the last events, on any
-// member, and after a change of leaders. While nobody waits, nothing is said and nothing read.
+// Belongs here: registering watches, delivering events. Never here: matching events (V2WatchFilter), HTTP.
+// The loop asks the replica for one notification of the next published state, and then reads the stored events. This
+// works on any member and across leader changes, and costs nothing while there are no watches.
 
 internal import Calls
 internal import Etcd
 package import Member
 internal import Storage
 
-/// Somebody who waits for changes; confined to its event loop.
+/// One API v2 watch; confined to its event loop.
 package final class V2Watch {
     let interest: V2WatchFilter
-    /// Whether it goes on after the first event.
+    /// Whether the watch continues after its first event.
     let isStream: Bool
     fileprivate var clientAddress = ""
-    /// The first index that it wants to hear of.
+    /// The lowest event index that the watch wants.
     fileprivate(set) var next: Int64
-    /// Takes the bytes of an event; false if its client does not keep up.
+    /// Sends an encoded event; returns false if the client is too slow.
     fileprivate let send: ([UInt8]) -> Bool
-    /// Called once when nothing more comes.
+    /// Called once, when the watch finishes.
     fileprivate let end: () -> Void
 
     fileprivate init(
@@ -33,14 +33,14 @@ package final class V2Watch {
     }
 }
 
-/// All of them; confined to its event loop.
+/// All API v2 watches of one event loop; confined to that loop.
 package final class V2Watches {
     private unowned let router: RequestRouter
-    /// By path, since an event concerns few of many.
+    /// Keyed by path, so that an event visits only the watches that it may match.
     private var watches: [[UInt8]: [V2Watch]] = [:]
-    /// The first event that nobody here has been told.
+    /// The index of the next event to deliver.
     private var next: Int64 = 0
-    /// Whether all of them began while v3's users were checked.
+    /// Whether every watch was created while v3 auth was enabled.
     private var areAuthorized = false
     private let admissions: WatchAdmissions
     /// The watches that are checked again before they get events, oldest first.
@@ -53,7 +53,7 @@ package final class V2Watches {
         let client: V2Client
     }
 
-    /// What a watch is told of the past at once.
+    /// The maximum size of the past events that one request replays.
     private static let historyBytesMax = 1 << 20
 
     init(router: RequestRouter) {
@@ -61,15 +61,15 @@ package final class V2Watches {
         admissions = WatchAdmissions(router.context, router.replicaClient)
     }
 
-    /// Begins a watch and tells it at once what it wants to hear of the past.
+    /// Starts a watch, and immediately replays the past events that match it.
     ///
     /// - Parameters:
-    ///   - need: what its client has to be allowed, now.
-    ///   - index: the first index that counts; 0 for whatever happens from now on.
-    ///   - begin: called before all else with the tree's index.
-    ///   - send: takes an event; false if its client does not keep up.
-    ///   - end: called once when nothing more comes.
-    /// - Returns: why there is no watch; nil if it has begun.
+    ///   - need: the permission that the client must have.
+    ///   - index: the first event index to deliver; 0 for future events only.
+    ///   - begin: called with the tree's current index, before any event is sent.
+    ///   - send: sends an event; returns false if the client is too slow.
+    ///   - end: called once, when the watch finishes.
+    /// - Returns: the error if the watch is refused; otherwise nil.
     package func begin(
         _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client, from index: Int64,
         isStream: Bool, begin: (Int64, V2Watch) -> Void, send: @escaping ([UInt8]) -> Bool,
@@ -100,7 +100,7 @@ package final class V2Watches {
             interest, isStream: isStream, next: max(index, response.index + 1), send: send, end: end)
         watch.clientAddress = client.remoteAddress ?? ""
         begin(response.index, watch)
-        // Whoever wants more than that comes again with the index behind the last event.
+        // If the replay was cut short, the client watches again from the index after the last event.
         let shouldContinue = history.allSatisfy(send) && byteCount < Self.historyBytesMax
         guard shouldContinue, isStream || history.isEmpty else {
             end()
@@ -109,7 +109,7 @@ package final class V2Watches {
         if watches.isEmpty { (next, areAuthorized) = (response.index + 1, true) }
         areAuthorized = areAuthorized && router.auth.state.isEnabled
         watches[interest.path, default: []].append(watch)
-        // A discovery token is valid whatever the users are.
+        // A discovery token does not depend on users or roles, so it needs no second check.
         guard client.token == nil else { return nil }
         let number = admissions.admit()
         if !admissions.isConfirmed(number) {
@@ -136,21 +136,20 @@ package final class V2Watches {
         }
     }
 
-    /// Forgets a watch whose client is gone.
     package func remove(_ watch: V2Watch) {
         unconfirmed.removeAll { $0.watch === watch || admissions.isConfirmed($0.number) }
         watches[watch.interest.path]?.removeAll { $0 === watch }
         if watches[watch.interest.path]?.isEmpty == true { watches[watch.interest.path] = nil }
     }
 
-    /// Ends all of them: the member stops, or does not get on.
+    /// Finishes all watches, for example when the member stops or stalls.
     package func endAll() {
         let all = watches.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value)
         (watches, unconfirmed) = ([:], [])
         for watch in all { watch.end() }
     }
 
-    /// A newer state is there.
+    /// Delivers the events of a newly published state.
     func published() {
         guard !watches.isEmpty else { return }
         router.context.status.notifyOnNextPublish(loop: router.context.loop)
@@ -160,7 +159,7 @@ package final class V2Watches {
                 let isEnabled = Result { () throws(CallFailure) in
                     try router.auth.isEnabled(reading: view)
                 }
-                // Whoever may go on comes again, and says who it is.
+                // If v3 auth was enabled since, finish all watches; authorized clients retry with credentials.
                 guard areAuthorized || isEnabled == .success(false) else { return false }
                 endUnauthorized()
                 return try deliverEvents(of: V2Reader(keys.tree))
@@ -168,12 +167,12 @@ package final class V2Watches {
             guard shouldContinue else { return endAll() }
             confirm()
         } catch {
-            // Clients go on with another member.
+            // The clients can resume on another member.
             endAll()
         }
     }
 
-    /// Returns false if more has happened than is kept: a client that comes again with its index is told so.
+    /// Returns false if undelivered events have left the history; a client that resumes from them gets an error.
     private func deliverEvents(of reader: V2Reader) throws(StorageError) -> Bool {
         let response = try respondingV2 { () throws(V2Failure) in
             try reader.forEachEvent(from: next) { event in
@@ -190,7 +189,7 @@ package final class V2Watches {
         for path in paths(of: event) {
             for watch in watches[path] ?? []
             where event.index >= watch.next && watch.interest.includes(event, isPast: false) {
-                // Without memory the watch ends, and its client asks again from the same index.
+                // Without memory the watch is closed, and its client retries from the same index.
                 let memory = router.context.memory
                 let fits = memory.admits(response: event.body.count)
                 if !fits { memory.memory.record(.watchRefused, client: watch.clientAddress) }
@@ -202,7 +201,7 @@ package final class V2Watches {
         }
     }
 
-    /// The paths under which somebody may wait for an event: its own and those above; below too where a directory went.
+    /// The watched paths that an event may match: its own, its ancestors, and the descendants of a removed directory.
     private func paths(of event: TreeEvent) -> [[UInt8]] {
         var paths: [[UInt8]] = [[]]
         for index in event.path.indices.dropFirst() where event.path[index] == UInt8(ascii: "/") {

@@ -1,38 +1,36 @@
-// CatchUpStep.swift: one pass over a part of the history, for all watches that want something of it.
-// Belongs here: reading, matching, encoding each event once. Never here: who takes part, sending
+// CatchUpStep.swift: one pass over a part of the history, shared by several watches that are behind.
+// Belongs here: reading, matching, encoding each event once. Never here: choosing the watches, sending
 // (WatchHub+CatchUp.swift).
 // Source: Rules.md W4, W8-W10; event.go of Kubernetes' apiserver, which fails without a previous value.
-// Invariant: a revision is looked at as a whole or not at all, so all watches can go on from the same one. A large one
-// takes several turns of the loop.
+// Invariant: a step covers only whole revisions, so all its watches can continue from the same one. A large revision
+// takes several turns of the event loop.
 
 internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// What one step of catching up finds; the watches keep in `pending` which events are theirs.
+/// The events that one catch-up step finds; each watch's `pending` holds the indexes of its events.
 final class CatchUpStep {
-    /// The watches it reads for; once it has read, those that still wait for what is theirs.
+    /// The watches that the step reads for; after reading, those whose events are not yet sent.
     ///
-    /// None of them needs anything from before the revision with which it begins.
+    /// No watch's `nextRevision` is below the step's first revision.
     var watchers: [Watcher]
-    /// Whether it reads for the watch that has waited longest, although another is further behind; kept by the hub.
+    /// Whether the step starts at the longest-waiting watch rather than the one furthest behind; set by the hub.
     var isOutOfTurn = false
-    /// Where it begins to read, or goes on after a pause.
+    /// Where reading starts, or resumes after a pause.
     private(set) var position: PackedRevision
-    /// Whether it paused within a revision, and has to read on before anybody gets what it found.
+    /// Whether the step paused within a revision, which it must finish before any event is sent.
     private(set) var isPaused = false
-    /// Events, in the order found: those with the previous value beside those without.
+    /// In the order found; a change may appear twice, with and without its previous value.
     private(set) var events: [EncodedEvent] = []
-    /// Bytes of all of them.
     private(set) var eventBytes = 0
-    /// The first revision that the step did not look at.
+    /// The first revision that the step did not cover.
     private(set) var nextRevision: Int64
-    /// Changes looked at.
     private(set) var changesRead = 0
-    /// The last revision of which somebody wanted something: only that one may be large.
+    /// The last revision that matched a watch; only this revision can be large.
     private var matchedRevision: Int64 = -1
-    /// Where in `events` it begins.
+    /// The index in `events` at which `matchedRevision` starts.
     private var matchedStart: Int32 = 0
 
     private let end: Int64
@@ -40,19 +38,19 @@ final class CatchUpStep {
     private let bytesMax: Int
     private let charge: MemoryCharge
     private var index = WatchIndex()
-    /// The revision being looked at.
+    /// The revision being scanned.
     private var current: Int64
-    /// Revisions of which somebody wanted something.
+    /// The number of revisions that matched a watch.
     private var revisions = 0
-    /// Bytes of events, counted for each watch that gets them.
+    /// The size of the events, counted once per watch that receives them.
     private var byteCount = 0
-    /// Places in `events` that all watches together have noted.
+    /// The total number of entries in the watches' `pending` arrays.
     private var matchCount = 0
-    /// Who wants the change being looked at.
+    /// The watches that match the current change.
     private var recipients: [Watcher] = []
     private var isReadingPrevious = false
 
-    /// Prepares a step from a revision that is not after `end`.
+    /// Requires `start <= end`.
     init(
         _ watchers: [Watcher], from start: Int64, through end: Int64, matchesMax: Int, bytesMax: Int,
         memory: ClientMemory
@@ -68,9 +66,9 @@ final class CatchUpStep {
         for watcher in watchers { index.insert(watcher) }
     }
 
-    /// Reads up to the end, or to a bound; if that lies within a revision, it pauses there.
+    /// Reads up to `end` or a limit, and pauses if the limit falls within a revision.
     ///
-    /// After a pause it goes on to the end of that revision.
+    /// After a pause, the step reads only to the end of that revision.
     func read(_ reader: KeyReader) throws(StorageError) {
         let wasPaused = isPaused
         isPaused = false
@@ -85,7 +83,7 @@ final class CatchUpStep {
             let revision = cursor.revision.main
             guard revision <= end else { break }
             if revision != current {
-                // The first one is read whatever it costs: somebody goes on with each step.
+                // The first revision is always read, so that every step makes progress.
                 let shouldStop = changesRead > 0 && (wasPaused || isFull || reader.isPast(bound))
                 guard !shouldStop else {
                     nextRevision = revision
@@ -106,7 +104,7 @@ final class CatchUpStep {
                 if watchers.contains(where: { $0.nextRevision < current }) {
                     return endBeforeCurrentRevision()
                 }
-                // The earlier revisions were for watches that are left out, so ending here would advance nobody.
+                // The earlier revisions matched only removed watches; stopping here would advance no watch.
                 revisions = 1
             }
             try offer(cursor, reader)
@@ -114,10 +112,9 @@ final class CatchUpStep {
         nextRevision = end + 1
     }
 
-    /// What the events take in memory.
     private var heldBytes: Int { eventBytes + events.count * 48 }
 
-    /// Leaves a revision that does not fit behind the earlier ones to the next step, which begins with it.
+    /// Discards the current revision, which does not fit after the earlier ones; the next step starts with it.
     private func endBeforeCurrentRevision() {
         for watcher in watchers {
             while watcher.pending.last.map({ $0 >= matchedStart }) == true {
@@ -129,20 +126,20 @@ final class CatchUpStep {
         nextRevision = current
     }
 
-    /// Lets go of watches that ended during a pause.
+    /// Removes the watches that were canceled during a pause.
     func removeCanceled() {
         for watcher in watchers where watcher.isCanceled { release(watcher) }
         watchers.removeAll { $0.isCanceled }
     }
 
-    /// Keeps the events for watches that wait for theirs, and lets go of all others.
+    /// Keeps the events for the watches in `waiting`, and releases all other watches.
     func keep(for waiting: [Watcher]) {
         watchers = waiting
         recipients = []
         index = WatchIndex()
     }
 
-    /// After a failure, the watches that need what could not be read; the others can go on without them.
+    /// After a read error, the watches that need the unreadable data; the other watches can continue.
     var blockedWatchers: [Watcher] {
         if isReadingPrevious { return recipients.filter(\.wantsPrevious) }
         let last = max(position.main, current)
@@ -155,10 +152,9 @@ final class CatchUpStep {
             || isFullOfBytes
     }
 
-    /// Whether its watches want too many bytes for it to look any further.
     var isFullOfBytes: Bool { byteCount >= WatchLimits.catchUpBytesMax }
 
-    /// Gives a change to each watch that wants it and has not seen it.
+    /// Adds a change to each watch that matches it and has not seen it.
     private func offer(_ cursor: ChangeCursor, _ reader: KeyReader) throws(StorageError) {
         let record = cursor.record
         let revision = current
@@ -175,7 +171,7 @@ final class CatchUpStep {
         }
         guard !recipients.isEmpty else { return }
         if heldBytes > bytesMax, matchedRevision == revision {
-            // This revision alone fills the step. Watches that have a part of it stream it; others get another step.
+            // This revision alone fills the step. Watches that have part of it stream it; the rest use a later step.
             for watcher in recipients {
                 if !watcher.pending.isEmpty {
                     (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)
@@ -194,7 +190,7 @@ final class CatchUpStep {
         var plain: Int32?
         var full: Int32?
         for watcher in recipients {
-            // Never the only one that has any: somebody goes on with each step.
+            // A watch that holds all the matches is never postponed, so that every step makes progress.
             guard matchCount < matchesMax || matchCount == watcher.pending.count else {
                 postpone(watcher)
                 continue
@@ -220,7 +216,7 @@ final class CatchUpStep {
         }
     }
 
-    /// Leaves a watch to a later step, which reads all of it again.
+    /// Moves a watch to a later step, which reads its events again.
     private func postpone(_ watcher: Watcher) {
         release(watcher)
         watchers.removeAll { $0 === watcher }
@@ -232,7 +228,7 @@ final class CatchUpStep {
         index.remove(watcher)
     }
 
-    // Without a previous value the event is the same for all.
+    // If false, one encoding serves watches with and without `prev_kv`.
     static func hasPrevious(_ cursor: ChangeCursor, _ record: KeyRecord) -> Bool {
         #if SIMULATION
             if ServerBug.watchPreviousLost.isPlanted { return false }

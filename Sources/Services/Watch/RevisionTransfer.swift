@@ -6,14 +6,14 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// A revision on its way to a watch.
+/// The state of streaming one revision to one watch.
 final class RevisionTransfer {
     let watcher: Watcher
     let revision: Int64
     /// The size of the events that are measured and not yet encoded for sending.
     private(set) var unsentBytes = 0
     private(set) var isMeasured = false
-    /// Whether the client has got a part, so that nothing else may be sent before the last.
+    /// Whether a part has been sent; nothing else may then be sent on the stream until the last part.
     var hasBegun = false
     var isScheduled = false
     /// The next change to read; nil after the last.
@@ -24,7 +24,7 @@ final class RevisionTransfer {
         position = PackedRevision(main: revision)
     }
 
-    /// Whether everything was read for sending.
+    /// Whether the second pass, which sends the events, has read them all.
     var isRead: Bool { position == nil }
 
     /// Measures the next events.

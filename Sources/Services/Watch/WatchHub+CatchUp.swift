@@ -1,12 +1,12 @@
 // WatchHub+CatchUp.swift: watches that read their events from the store until they have caught up.
-// Belongs here: whose turn it is, handing out what a step found. Never here: reading the history (CatchUpStep.swift),
+// Belongs here: scheduling steps, sending their events. Never here: reading the history (CatchUpStep.swift),
 // live delivery (WatchHub.swift). Source: Rules.md W4, W6, W10, W19.
 //
-// All watches behind share their reading, as in etcd: a step begins at the one furthest behind, the others join
-// where it reaches them, and all go on together. So that one far behind does not keep the rest waiting, a part
-// of the reading begins at the watch that has waited longest. What a step found is kept until all have their events:
-// one revision may be more than a turn can send, or a stream can take. It may also be more than a turn can read: then
-// the step goes on in the next ones, and nobody gets anything of it before it is read as a whole.
+// Watches that are behind share their reads, as in etcd: a step starts at the watch furthest behind, and the others
+// join when it reaches their revisions. Some steps start at the longest-waiting watch instead, so that one watch far
+// behind cannot starve the rest. A step's events are kept until every watch has received them, because one revision may
+// exceed what a turn can send or a stream can buffer. A revision too large to read in one turn is read over several,
+// and none of its events is sent until all are read.
 
 internal import Calls
 internal import Etcd
@@ -14,7 +14,7 @@ internal import Member
 internal import Storage
 
 extension WatchHub {
-    /// Moves watches that are behind on by one step, and comes again while any can move.
+    /// Runs one catch-up step, and reschedules itself while any watch can make progress.
     func pump() {
         guard let delivered else { return }
         enterLive(after: delivered)
@@ -30,8 +30,8 @@ extension WatchHub {
 
     private func continueReading(through delivered: Int64) {
         if let pausedStep { return read(pausedStep) }
-        // `drained` brings back those whose stream is congested.
-        // A watch with pending events waits for memory, and still has them from `undeliveredStep`.
+        // `drained` resumes watches on congested streams. A watch with pending events is waiting for memory, and gets
+        // those events from `undeliveredStep`.
         let ready = Array(
             behind.lazy.filter { $0.canCatchUp && !$0.awaitsTransfer && $0.pending.isEmpty }.prefix(
                 watchesPerStep))
@@ -44,13 +44,13 @@ extension WatchHub {
         )
         step.isOutOfTurn = start != lowest
         read(step)
-        // More watches share more reading; but where bytes end a step, each would get less of them at a time.
+        // More watches per step share more reading, but each advances less if the step hits its byte limit.
         let wanted = step.isFullOfBytes ? ready.count / 2 : ready.count * 2
         watchesPerStep = min(
             max(wanted, WatchLimits.catchUpWatchesMin), WatchLimits.catchUpWatchesMax)
     }
 
-    /// Has a step read for one turn, and counts what it read.
+    /// Runs a step for one turn, and updates the budget for out-of-turn steps.
     private func read(_ step: CatchUpStep) {
         let before = step.changesRead
         catchUp(step)
@@ -64,7 +64,7 @@ extension WatchHub {
         }
     }
 
-    /// Watches that have nothing left to read are handed events as they come; those that ended go.
+    /// Makes the watches that have caught up live, and removes canceled ones.
     private func enterLive(after delivered: Int64) {
         behind.removeAll { watcher in
             guard !watcher.isCanceled else { return true }
@@ -89,7 +89,7 @@ extension WatchHub {
             let overtaken = step.watchers.filter { !$0.isCanceled && $0.nextRevision < compacted }
             for watcher in step.watchers { watcher.pending = [] }
             end(overtaken) { watcher in
-                // W6: no reason, no revision in the header, but the revision to go on from.
+                // W6: no cancel reason and no header revision, only the revision to resume from.
                 var head = WatchResponseHead(header: header(0), watchID: watcher.id)
                 head.compactRevision = compacted
                 return head
@@ -102,11 +102,9 @@ extension WatchHub {
         }
     }
 
-    /// Sends each watch its events of a step, and moves it on to where the step ended.
+    /// Sends each watch its events from a step, and advances it to the step's end; returns whether any watch advanced.
     ///
-    /// What is too much for this turn, or for a stream, waits for a later one.
-    ///
-    /// - Returns: whether any watch moved.
+    /// Events that exceed the limit of this turn or of a stream wait for a later turn.
     @discardableResult
     private func distribute(_ step: CatchUpStep) -> Bool {
         let next = step.nextRevision
@@ -114,7 +112,7 @@ extension WatchHub {
         var hasMoved = false
         var waiting: [Watcher] = []
 
-        // One that is further ahead was not reached.
+        // Skip watches that are already past the step's end.
         for watcher in step.watchers where !watcher.isCanceled && watcher.nextRevision < next {
             let eventIndexes = watcher.pending
             let hasCapacity =
@@ -143,24 +141,24 @@ extension WatchHub {
             #if SIMULATION
                 if ServerBug.watchLosesSwitch.isPlanted { watcher.nextRevision += 1 }
             #endif
-            // The header says how far the step looked, in a quiet store its revision. Some clients resume behind it
-            // when their stream breaks, and etcd's proxy does when it joins two watches.
+            // The header has the step's last revision, which in an idle store is the current one. Some clients resume
+            // after that revision when their stream breaks, as does etcd's proxy when it merges two watches.
             send(events, at: next - 1, to: watcher)
             byteCount += events.byteCount
         }
         keep(step, for: waiting)
         guard hasMoved else { return false }
-        // Who was passed over goes first the next time.
+        // Move the served watches to the back, so that the skipped ones go first next time.
         let served = behind.filter { $0.nextRevision == next }
         behind.removeAll { $0.nextRevision == next }
         behind += served
         return true
     }
 
-    /// Keeps what a step found for the watches that did not get it yet.
+    /// Keeps a step's events for the watches that have not received them.
     private func keep(_ step: CatchUpStep, for waiting: [Watcher]) {
         step.keep(for: waiting)
-        // A client that does not read must not have much kept for it.
+        // Do not hold a large step in memory for clients that are not reading.
         if step.eventBytes > min(WatchLimits.catchUpKeptBytesMax, limits.stepBytesMax / 2) {
             for watcher in waiting where watcher.stream.isCongested { watcher.pending = [] }
             step.watchers.removeAll { $0.pending.isEmpty }
@@ -168,13 +166,13 @@ extension WatchHub {
         if step.watchers.isEmpty {
             if undeliveredStep === step { undeliveredStep = nil }
         } else if undeliveredStep !== step {
-            // Those that waited for another step read again: one is kept at a time.
+            // Only one step is kept, so the watches that waited for the previous one read their events again.
             for watcher in undeliveredStep?.watchers ?? [] { watcher.pending = [] }
             undeliveredStep = step
         }
     }
 
-    // The page that a watch needs may be damaged, and stay so for a while.
+    // Retries after a delay, because a corrupt page can take a while to repair.
     func scheduleRetry() {
         guard !isRetryScheduled else { return }
         isRetryScheduled = true

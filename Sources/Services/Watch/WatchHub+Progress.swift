@@ -1,4 +1,4 @@
-// WatchHub+Progress.swift: tells clients up to which revision their watches have seen everything.
+// WatchHub+Progress.swift: progress notifications, which report the revision that watches have reached.
 // Belongs here: requested and periodic notifications. Never here: events (WatchHub+Send.swift).
 // Source: Rules.md W14-W16.
 
@@ -7,11 +7,11 @@ internal import Member
 internal import Storage
 
 extension WatchHub {
-    /// Tells the client how far it has seen everything, as soon as all its watches have (W15, W16).
+    /// Responds to a progress request once all watches of the stream have reached the newest revision (W15, W16).
     ///
-    /// etcd answers at once or never. Here a watch from now on has caught up only once this loop has been
-    /// handed the newest events, and a client that asked before that may not ask again. It may have read the newest
-    /// state just now, and wait for the word that its watches are as far: Kubernetes does before each list.
+    /// etcd responds immediately or never. Here the request waits, because even a new watch lags until this loop
+    /// receives the newest events, and the client may not ask again. Kubernetes waits for this response before each
+    /// list, after reading the newest revision.
     func progress(on stream: WatchStream) throws(StorageError) {
         let newest = max(try store.state().revision, delivered ?? 0)
         guard stream.watchers.count > Self.immediateProgressWatchesMax else {
@@ -35,9 +35,7 @@ extension WatchHub {
         respondToProgressRequests()
     }
 
-    /// Answers those who asked for progress and whose watches have all caught up.
-    ///
-    /// Requests of one stream that wait together have one answer.
+    /// Responds to the streams whose watches have all caught up; a stream's pending requests share one response.
     func respondToProgressRequests() {
         progressRequests.removeAll { stream in
             guard let wanted = stream.progressRequested else { return true }

@@ -1,5 +1,5 @@
 // WatchHub+Send.swift: turning events into responses, each event encoded once for all watches.
-// Belongs here: bytes, fragments, congestion. Never here: which watch wants what (WatchHub.swift).
+// Belongs here: encoding, fragments, congestion. Never here: matching events to watches (WatchHub.swift).
 // Source: Rules.md W8, W10-W12, W19.
 
 internal import Calls
@@ -26,10 +26,10 @@ extension WatchHub {
         stream.call.send(writer.take())
     }
 
-    /// Sends each touched watch its pending events of a batch.
+    /// Sends each watch in `touched` its pending events of a batch.
     func send(_ batch: EventBatch, to touched: [Watcher]) {
         var encoder = BatchEncoder(batch: batch, store: store, bytesMax: limits.stepBytesMax)
-        // Both arrays keep their memory from watch to watch; from batch to batch each watch keeps that of few places.
+        // Both arrays are reused across watches; between batches a watch keeps its capacity only if that is small.
         var eventIndexes: [Int32] = []
         var fields: [EncodedEvent] = []
         var isTurnFull = false
@@ -51,7 +51,7 @@ extension WatchHub {
                 fallBehind(watcher, from: batch.revision(at: first))
                 continue
             }
-            // One revision a response, as in etcd: there are clients that look at the first event only.
+            // One response per revision, as in etcd: some clients read only the first event of a response.
             var start = 0
             while start < eventIndexes.count {
                 let revision = batch.revision(at: eventIndexes[start])
@@ -69,7 +69,7 @@ extension WatchHub {
         }
     }
 
-    /// Whether there is memory for events; a watch that does not get them reads them from the store later.
+    /// Whether there is memory to send events; if not, the watch reads them from the store later.
     func admits(_ byteCount: Int, charged: Int = 0, for watcher: Watcher) -> Bool {
         var isAdmitted = memory.admits(response: byteCount, charged: charged)
         #if SIMULATION
@@ -82,10 +82,10 @@ extension WatchHub {
         return isAdmitted
     }
 
-    /// Ends a watch that wants more of one revision than fits into a message.
+    /// Cancels a watch whose events of one revision do not fit into a message.
     func cancelTooLarge(_ watcher: Watcher) {
         memory.memory.record(.tooLarge, client: watcher.stream.call.address)
-        // No revision in the header: the client has not seen this one.
+        // The header has no revision, because the client has not received this one.
         var head = WatchResponseHead(header: header(0), watchID: watcher.id)
         head.cancelReason = EtcdError.responseTooLarge.rawValue
         end(watcher, head)
@@ -124,40 +124,40 @@ extension WatchHub {
         let wasBelowMinimum = turnBytes <= limits.turnBytesMin
         turnBytes += max(byteCount, WatchLimits.responseBytesMin)
         unreadBytes += byteCount
-        // Few turns send more; of the others the end is not waited for.
+        // Most turns stay below `turnBytesMin`, so a reset is scheduled only when that threshold is crossed.
         guard wasBelowMinimum, turnBytes > limits.turnBytesMin else { return }
-        // Other turns may follow before the loop looks at its connections again.
+        // Use `step`, because more turns may run before the loop polls its connections.
         environment.step { [self] in turnBytes = 0 }
     }
 
-    /// Whether the watches that are left in this turn have to read their events later.
+    /// Whether this turn's send limit is reached, so that the remaining watches have to fall behind.
     private func hasSentEnough() -> Bool {
         guard turnBytes > limits.turnBytesMin else { return false }
         return turnBytes > limits.turnBytesMax || hasTooMuchUnread()
     }
 
-    /// Whether clients have so much to take that watches which are behind go on slowly.
+    /// Whether clients have so much unread data that catching up has to be throttled.
     func hasTooMuchUnread() -> Bool {
         guard unreadBytes > limits.unreadBytesMax else { return false }
         unreadBytes = streams.reduce(0) { $0 + $1.call.bufferedBytes }
         return unreadBytes > limits.unreadBytesMax
     }
 
-    // Tag and value of the field `fragment`.
+    // The encoded size of the field `fragment`.
     static let fragmentFlagBytes = 2
 }
 
-/// Encodes the events of a batch at first need, with and without the previous value.
+/// Lazily encodes the events of a batch, with and without the previous value.
 private struct BatchEncoder {
     let batch: EventBatch
     let store: LoopStore
     private var plain: [EncodedEvent?]
     private var full: [EncodedEvent?]
-    /// Where reading previous values ends; nil before the first.
+    /// The budget for reading previous values; nil before the first read.
     private var bound: ReadBudget?
-    /// Whether those that are left are read by watches that catch up: there are too many, or one could not be read.
+    /// Set when a budget is exhausted or a read fails; watches that need more previous values then fall behind.
     private var hasReadEnough = false
-    /// What further events with previous values may take.
+    /// The remaining memory for events with previous values.
     private var bytesLeft: Int
 
     init(batch: EventBatch, store: LoopStore, bytesMax: Int) {
@@ -168,7 +168,7 @@ private struct BatchEncoder {
         full = plain
     }
 
-    /// Replaces what is in `fields` by the events at `eventIndexes`, which are of one revision.
+    /// Replaces the contents of `fields` with the events at `eventIndexes`, which all belong to one revision.
     ///
     /// - Returns: false if the watch has to read them from the store itself.
     mutating func encode(
@@ -176,7 +176,7 @@ private struct BatchEncoder {
     ) -> Bool {
         fields.removeAll(keepingCapacity: true)
         do throws(StorageError) {
-            // If reading ended within this revision, the last one is missing: the others need not be gone through.
+            // Shortcut: if reading stopped within this revision, its last event is missing.
             if hasReadEnough, let last = eventIndexes.last,
                 try event(Int(last), withPrevious: withPrevious) == nil
             {
@@ -189,13 +189,13 @@ private struct BatchEncoder {
             }
             return true
         } catch {
-            // Whoever catches up meets it again, and reports it.
+            // The watch falls behind, and the catch-up step hits and reports the same error.
             hasReadEnough = true
             return false
         }
     }
 
-    /// The event at a place; nil if its previous value was not read yet, and may not be.
+    /// The encoded event; nil if it needs a previous value and `hasReadEnough` is set.
     private mutating func event(
         _ eventIndex: Int, withPrevious: Bool
     ) throws(StorageError) -> EncodedEvent? {
@@ -256,7 +256,7 @@ extension ChangeEvent {
 }
 
 extension EncodedEvent {
-    /// Encodes a change as an event: of a deletion only key and revision are shown (W8).
+    /// Encodes a change as an event; a deletion carries only the key and revision (W8).
     static func make(
         key: UnsafeRawBufferPointer, record: KeyRecord, value: UnsafeRawBufferPointer,
         previous: KeyValueView?

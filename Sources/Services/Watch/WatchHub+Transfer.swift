@@ -2,7 +2,7 @@
 // Belongs here: flow control, and what interrupts a transfer. Never here: reading (RevisionTransfer.swift).
 // Source: Rules.md W6, W10, W12.
 //
-// A transfer has its stream to itself: a message cannot be interrupted, and Go's client joins consecutive fragments.
+// A transfer monopolizes its stream: a message cannot be interrupted, and the Go client joins consecutive fragments.
 // The stream's other watches fall behind meanwhile. No state is pinned, so a compaction can overtake a transfer.
 
 internal import Calls
@@ -11,7 +11,7 @@ internal import Member
 internal import Storage
 
 extension WatchHub {
-    /// Begins the transfers whose streams are free.
+    /// Starts the pending transfers whose streams are not congested.
     func beginTransfers() {
         for watcher in behind
         where watcher.awaitsTransfer && !watcher.isCanceled && watcher.canCatchUp {
@@ -43,7 +43,7 @@ extension WatchHub {
             return finish(transfer)
         }
         if transfer.isMeasured {
-            // `drained` resumes it.
+            // `drained` resumes the transfer.
             guard watcher.stream.call.bufferedBytes < LongReads.partsBufferedMax else { return }
             guard admits(min(transfer.unsentBytes, WatchLimits.partBytes), for: watcher) else {
                 return schedule(transfer, afterMilliseconds: MemoryQueue.intervalMilliseconds)
@@ -105,12 +105,10 @@ extension WatchHub {
 
     private var partBytes: Int { min(WatchLimits.partBytes, limits.stepBytesMax) }
 
-    /// Gives up a transfer.
-    ///
-    /// Its watch reads the revision again, and so learns whether it is compacted.
+    /// Aborts a transfer; the watch reads the revision again, and so learns whether it was compacted.
     private func interrupt(_ transfer: RevisionTransfer) {
         guard transfer.hasBegun else { return finish(transfer) }
-        // A client drops an incomplete revision only with its stream, and then resumes all watches on a new one.
+        // Clients discard a partial revision only when the stream fails; they then resume all watches on a new stream.
         let stream = transfer.watcher.stream
         stream.call.finish(Self.transferInterrupted)
         stream.call.work = .none

@@ -1,19 +1,19 @@
 // WatchHub.swift: all watches of one event loop: live ones, and those that catch up.
-// Belongs here: who gets which event when. Never here: bytes on the wire (WatchHub+Send.swift), reading history
+// Belongs here: matching events to watches. Never here: encoding (WatchHub+Send.swift), reading history
 // (WatchHub+CatchUp.swift). Source: Rules.md W1-W23.
 //
 //   create --> behind --(reached `delivered`)--> live --(stream congested, or events skipped)--> behind
 //                 \------------------(compacted, canceled, stream gone)------------------/
 //
-// Invariants: `delivered` is the last revision whose events this loop has been handed; a live watch has been
-// sent every event up to it; a watch behind has been sent every event before its `nextRevision`.
+// Invariants: `delivered` is the last revision whose events this loop has received; a live watch has been sent every
+// event up to `delivered`; a watch that is behind has been sent every event before its `nextRevision`.
 
 package import Calls
 internal import Etcd
 package import Member
 internal import Storage
 
-/// The watches of one event loop; confined to it.
+/// The watches of one event loop; confined to that loop.
 package final class WatchHub {
     let identity: Identity
     let status: SharedStatus
@@ -21,56 +21,52 @@ package final class WatchHub {
     let environment: any LoopEnvironment
     let loop: Int32
     let memory: MemoryAccount
-    /// A response above this is split for watches that asked for it (W12).
+    /// A larger response is split into fragments for watches that set `fragment` (W12).
     let fragmentBytesMax: Int
-    /// How often idle watches that asked for it hear of the revision (W14), in milliseconds.
+    /// The interval of progress notifications for idle watches that set `progress_notify` (W14).
     let progressMilliseconds: UInt64
-    /// What all watches together may take.
     var limits = WatchLoopLimits()
 
     var index = WatchIndex()
-    /// Watches that are not live; who has waited longest for a step comes first.
+    /// Watches that are not live, longest-waiting first.
     var behind: [Watcher] = []
-    /// A step of catching up in which some of them have events that they were not sent yet.
+    /// A finished catch-up step whose events some watches have not received yet.
     var undeliveredStep: CatchUpStep?
-    /// A step that is within a large revision, which takes it several turns; no other one begins before it ends.
+    /// A step that paused within a large revision; no other step starts until it finishes.
     var pausedStep: CatchUpStep?
-    /// For how many of them the next step of catching up reads at most.
+    /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
-    /// Changes that may be read for the first of them although another is further behind.
+    /// How many changes may be read for the longest-waiting watch while another watch is further behind.
     var outOfTurnBudget = 0
-    /// Changes read from the history for all of them, since the start.
+    /// The total number of changes that catch-up steps have read.
     var changesRead = 0
-    /// Whether those whose events could not be read will be tried again.
+    /// Whether a retry is scheduled for watches whose events could not be read.
     var isRetryScheduled = false
-    /// How often all that are behind were looked through for those that had ended, since the start.
+    /// The total number of sweeps for canceled watches.
     private(set) var sweepCount = 0
-    /// Bytes of events sent since this loop last looked at its connections, small responses counted as more, and of
-    /// those before no more than `turnBytesMin`.
+    /// Event bytes sent since the loop last polled its connections, plus up to `turnBytesMin` from earlier turns.
     var turnBytes = 0
-    /// Bytes that clients had not taken when that was last looked at, and those of events sent since.
+    /// An upper bound on unread data: the last measured total, plus the event bytes sent since.
     var unreadBytes = 0
     /// Whether the last step of catching up left events unsent for lack of memory.
     var isWaitingForMemory = false
-    /// How many of `behind` operators were told of.
+    /// The size of `behind` as last reported to the metrics.
     private var reportedSlowWatchers = 0
-    /// The last revision handed to this loop; nil until the replica has confirmed the subscription.
+    /// The last revision that this loop has received; nil until the replica has confirmed the subscription.
     private(set) var delivered: Int64?
     private var isSubscribed = false
-    /// Tells the newest subscription, or its end, from those before.
+    /// Distinguishes the newest subscribe or unsubscribe request from earlier ones.
     private var subscriptionGeneration: UInt32 = 0
     private var isPumpScheduled = false
     private var isSweepScheduled = false
     var isProgressScheduled = false
     var progressWatchers = 0
-    /// All watches on this loop.
     private(set) var watcherCount = 0 {
         didSet { status.counts.watchers.add(watcherCount - oldValue) }
     }
     /// The streams with at least one watch, each at its `hubPosition`.
     private(set) var streams: [WatchStream] = []
-    /// Those of them whose client waits to hear how far it has seen everything, and until the next look some that no
-    /// longer wait.
+    /// The streams with a pending progress request; stale entries stay until `respondToProgressRequests` runs.
     var progressRequests: [WatchStream] = []
 
     package init(
@@ -88,11 +84,11 @@ package final class WatchHub {
         self.progressMilliseconds = progressMilliseconds
     }
 
-    // MARK: requests of clients
+    // MARK: client requests
 
-    /// Creates a watch, or tells the client why not.
+    /// Creates a watch, or sends the client the reason for refusing it.
     ///
-    /// - Parameter refusal: why the client may not have it (W20).
+    /// - Parameter refusal: the authorization error, if any (W20).
     func create(
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
         admission: UInt64 = 0
@@ -150,7 +146,7 @@ package final class WatchHub {
         }
     }
 
-    // A refused watch is created and canceled in one reply, under no id (W2, W3, W7).
+    // A refused watch is reported as created and canceled in one response, with ID -1 (W2, W3, W7).
     private func refuse(_ stream: WatchStream, _ reason: String, _ state: StoreView) {
         var head = WatchResponseHead(header: header(state.revision), watchID: -1)
         head.created = true
@@ -159,13 +155,13 @@ package final class WatchHub {
         send(head, to: stream)
     }
 
-    /// Ends a watch at the client's wish; an unknown id gets no reply (W13).
+    /// Cancels a watch at the client's request; an unknown ID gets no response (W13).
     func cancel(_ id: Int64, on stream: WatchStream) throws(StorageError) {
         guard let watcher = stream.watcher(id) else { return }
         end(watcher, WatchResponseHead(header: header(try store.state().revision), watchID: id))
     }
 
-    /// The call is gone.
+    /// Removes all watches of a finished call.
     func close(_ stream: WatchStream) {
         stream.transfer = nil
         guard !stream.watchers.isEmpty else { return }
@@ -175,7 +171,7 @@ package final class WatchHub {
         unsubscribeIfIdle()
     }
 
-    /// The client has caught up with what was sent to it.
+    /// Resumes a stream whose client has read its buffered output.
     func drained(_ stream: WatchStream) {
         stream.drained()
         if let transfer = stream.transfer { schedule(transfer) }
@@ -183,17 +179,17 @@ package final class WatchHub {
         schedulePump()
     }
 
-    // MARK: messages of the replica
+    // MARK: messages from the replica
 
-    /// Events after `revision` will follow.
+    /// Handles the replica's confirmation that it will deliver all events after `revision`.
     func subscribed(at revision: Int64) {
-        // An answer to a former subscription may have come before: what lies between was not sent.
+        // An earlier subscription may have been confirmed already; the events in between were not delivered.
         if delivered != nil { return skipped(through: revision) }
         delivered = revision
         schedulePump()
     }
 
-    /// Hands events to the live watches.
+    /// Sends a batch of events to the live watches.
     func deliver(_ batch: EventBatch) {
         guard let delivered else { return }
         precondition(
@@ -204,9 +200,9 @@ package final class WatchHub {
         send(batch, to: matchEvents(batch))
     }
 
-    /// Notes with each live watch which events of a batch it wants; returns those that want any.
+    /// Records in each live watch's `pending` the events that it matches; returns the watches with a match.
     ///
-    /// Once all together have noted too many, those that want another one read the batch from the store.
+    /// Once `matchesMax` is reached, a watch with a further match falls behind and reads the batch from the store.
     private func matchEvents(_ batch: EventBatch) -> [Watcher] {
         var touched: [Watcher] = []
         var matchCount = 0
@@ -222,7 +218,7 @@ package final class WatchHub {
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
-                // Never the only one that has any: it would have to note as many then.
+                // A watch that holds all the matches stays live: catching up would need just as many.
                 guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
                     matchCount -= watcher.pending.count
                     return excess.append(watcher)
@@ -241,7 +237,7 @@ package final class WatchHub {
         return touched
     }
 
-    /// Events up to `revision` were not handed over: all live watches read them from the store.
+    /// Handles a gap in delivery up to `revision`: all live watches fall behind and read it from the store.
     func skipped(through revision: Int64) {
         guard let previous = delivered, revision > previous else { return }
         delivered = revision
@@ -267,7 +263,7 @@ package final class WatchHub {
         index.insert(watcher)
     }
 
-    /// Takes a watch out of the live ones; it goes on from the store.
+    /// Removes a watch from the live index; it then reads its events from the store.
     func fallBehind(_ watcher: Watcher, from revision: Int64) {
         index.remove(watcher)
         putBehind(watcher, from: revision)
@@ -280,14 +276,13 @@ package final class WatchHub {
         schedulePump()
     }
 
-    /// Forgets a watch, and tells the client so.
     func end(_ watcher: Watcher, _ head: WatchResponseHead) {
         end([watcher]) { _ in head }
     }
 
-    /// Forgets watches, and tells their clients so.
+    /// Cancels watches, and notifies their clients.
     ///
-    /// Nothing that a stream's other watches have reached is told before: it would seem to hold for these.
+    /// Progress responses are sent only afterward, or clients would take them to cover the canceled watches too.
     func end(_ watchers: [Watcher], _ head: (Watcher) -> WatchResponseHead) {
         watchers.forEach(forget)
         for watcher in watchers {
@@ -304,7 +299,7 @@ package final class WatchHub {
     }
 
     private func forget(_ stream: WatchStream) {
-        // The last takes the place of the one that goes: ten thousand streams go in ten thousand steps.
+        // Swap with the last stream, so that removal takes constant time.
         let position = stream.hubPosition
         precondition(streams[position] === stream, "a stream without watches was forgotten")
         streams.swapAt(position, streams.count - 1)
@@ -317,7 +312,7 @@ package final class WatchHub {
         status.counts.watchStreams.add(-1)
     }
 
-    // All but the lists that hold it.
+    // Marks a watch as canceled and releases its resources; its stream and `behind` still list it.
     private func forget(_ watcher: Watcher) {
         if watcher.isLive {
             index.remove(watcher)
@@ -331,9 +326,9 @@ package final class WatchHub {
         if watcher.wantsProgress { progressWatchers -= 1 }
     }
 
-    /// Does what the end of watches leaves to do, once for all that end in this turn.
+    /// Schedules one cleanup for all watches that are canceled in this turn.
     ///
-    /// With a connection ten thousand that are behind may end: each would look through all the others.
+    /// One connection may close ten thousand watches, and scanning `behind` for each would take quadratic time.
     private func scheduleSweep() {
         guard !isSweepScheduled else { return }
         isSweepScheduled = true
@@ -375,14 +370,14 @@ package final class WatchHub {
                 body: .subscribe(subscribe), byteCount: 0))
     }
 
-    /// No call has this slot, so a refused subscription meets no call.
+    /// A slot that `CallTable` never uses, so a subscription ticket cannot match a call.
     private static let slot = UInt32.max - 1
 
     static func owns(_ ticket: CallTicket) -> Bool { ticket.slot == slot }
 
-    /// The replica's queue was full, or it has stopped: the watches wait and ask again.
+    /// Retries a subscription that failed because the replica's queue was full or the replica has stopped.
     ///
-    /// The end of a subscription needs no second attempt: events that nobody watches are passed over.
+    /// A failed unsubscribe needs no retry: events without watches are ignored.
     func subscriptionRefused(_ ticket: CallTicket) {
         guard isSubscribed, ticket.generation == subscriptionGeneration else { return }
         isSubscribed = false
@@ -391,7 +386,7 @@ package final class WatchHub {
         }
     }
 
-    /// Tells operators how many watches are behind.
+    /// Updates the metric of watches that are behind.
     func reportSlowWatchers() {
         guard behind.count != reportedSlowWatchers else { return }
         status.counts.slowWatchers.add(behind.count - reportedSlowWatchers)
@@ -406,9 +401,9 @@ package final class WatchHub {
             isPumpScheduled = false
             pump()
         }
-        // Reading on within a revision gives clients nothing more to take.
+        // Continuing a paused step sends nothing, so it needs no throttling.
         let isOnlyReading = pausedStep != nil && undeliveredStep == nil
-        // Soon and not when clients have taken enough: those that hardly read would hold up all others.
+        // Use a timer instead of waiting for clients to drain: slow clients would block all the others.
         if !isOnlyReading, hasTooMuchUnread() {
             environment.after(milliseconds: WatchLimits.unreadPauseMilliseconds, next)
         } else if !isOnlyReading, isWaitingForMemory {

@@ -1,12 +1,11 @@
-// WatchIndex.swift: which live watches a key concerns.
+// WatchIndex.swift: finds the watches whose range contains a key.
 // Belongs here: matching keys to ranges. Never here: revisions, sending.
-// Invariant: the tree of groups is in order of (start, end), and no side of it is more than one higher than the other.
+// Invariant: the groups form an AVL tree ordered by (start, end).
 
 internal import Etcd
 
-/// The range of a watch, as bytes of its own (W3).
+/// The key range of a watch, which owns a copy of its bounds (W3).
 struct WatchRange: Hashable, Sendable {
-    /// Where it ends.
     enum End: Hashable, Sendable {
         case single
         case unbounded
@@ -16,7 +15,6 @@ struct WatchRange: Hashable, Sendable {
     let start: [UInt8]
     let end: End
 
-    /// Whether a key lies inside.
     func contains(_ key: UnsafeRawBufferPointer) -> Bool {
         let order = start.withUnsafeBytes { Self.compare(key, $0) }
         switch end {
@@ -38,19 +36,17 @@ struct WatchRange: Hashable, Sendable {
     }
 }
 
-/// Finds the watchers of a key without looking at all of them.
+/// Finds the watchers of a key without scanning all watchers.
 ///
-/// Watches of the same range share a group: a thousand watches on one prefix cost one comparison. The groups are a
-/// balanced tree, so that with many ranges each change and each search looks at few of them.
+/// Watches of the same range share a group, so a thousand watches on one prefix cost one comparison. The groups form an
+/// interval tree.
 final class WatchIndex {
     // Looked up by key, never iterated.
     private var singles: [Bytes: [Watcher]] = [:]
     private var groups: RangeGroup?
 
-    /// The number of watchers in the index.
     private(set) var count = 0
 
-    /// Adds a watcher.
     func insert(_ watcher: Watcher) {
         count += 1
         let start = Bytes(watcher.range.start)
@@ -74,7 +70,6 @@ final class WatchIndex {
         group.watchers.append(watcher)
     }
 
-    /// Removes a watcher that was inserted.
     func remove(_ watcher: Watcher) {
         count -= 1
         let start = Bytes(watcher.range.start)
@@ -95,7 +90,7 @@ final class WatchIndex {
         if group.watchers.isEmpty { groups = groups?.removing(group) }
     }
 
-    // The last takes the place of the one that goes: a thousand watches of a group go in a thousand steps.
+    // Swaps with the last watcher, so that removal takes constant time.
     private static func remove(_ watcher: Watcher, from group: inout [Watcher]) {
         let position = watcher.indexPosition
         precondition(
@@ -123,8 +118,7 @@ final class WatchIndex {
     }
 }
 
-/// The watchers of one range, and the top of a tree of such groups: those before it on the left, the others on the
-/// right.
+/// The watchers of one range, and a node of the interval tree.
 private final class RangeGroup {
     let start: Bytes
     // nil is unbounded, here and in `maxEnd`.
@@ -133,7 +127,7 @@ private final class RangeGroup {
     private(set) var left: RangeGroup?
     private(set) var right: RangeGroup?
     private var height = 1
-    /// The last end in the tree: a search for what lies behind it passes the whole tree over.
+    /// The maximum `end` in this subtree; a search for a key at or after it skips the subtree.
     private var maxEnd: Bytes?
 
     init(start: Bytes, end: Bytes?) {
@@ -142,7 +136,7 @@ private final class RangeGroup {
         maxEnd = end
     }
 
-    /// Whether its range comes before another one: by the start, then by the end.
+    /// Whether this group's range sorts before another range, by start and then by end.
     func precedes(_ start: Bytes, _ end: Bytes?) -> Bool {
         if self.start != start { return self.start < start }
         guard let ownEnd = self.end else { return false }
@@ -150,7 +144,7 @@ private final class RangeGroup {
         return ownEnd < otherEnd
     }
 
-    /// Calls `body` for each watcher of the tree whose range holds the key.
+    /// Calls `body` for each watcher in this subtree whose range contains the key.
     func forEachWatcher(of key: Bytes, _ body: (Watcher) -> Void) {
         var next: RangeGroup? = self
         while let group = next, Self.isKey(key, before: group.maxEnd) {
@@ -169,7 +163,7 @@ private final class RangeGroup {
 
     // MARK: the tree
 
-    /// The tree with a group that it does not have.
+    /// Inserts a group that is not in the subtree, and returns the new root.
     func adding(_ group: RangeGroup) -> RangeGroup {
         if precedes(group.start, group.end) {
             right = right?.adding(group) ?? group
@@ -179,11 +173,11 @@ private final class RangeGroup {
         return balanced()
     }
 
-    /// The tree without a group that it has; nil if there was no other.
+    /// Removes a group that is in the subtree, and returns the new root; nil if the subtree is now empty.
     func removing(_ group: RangeGroup) -> RangeGroup? {
         if group === self {
             guard let before = left, let after = right else { return left ?? right }
-            // The next one in order takes its place.
+            // Replace this node with its in-order successor.
             let next = after.first
             next.right = after.removing(next)
             next.left = before
@@ -203,7 +197,7 @@ private final class RangeGroup {
         return group
     }
 
-    /// The tree after a change below its top that made one side higher or lower by one.
+    /// Rebalances after a child's height changed by one, and returns the new root.
     private func balanced() -> RangeGroup {
         updateSummary()
         if balanceFactor > 1, let before = left {
@@ -217,10 +211,8 @@ private final class RangeGroup {
         return self
     }
 
-    /// By how much the left side is higher than the right one.
     private var balanceFactor: Int { (left?.height ?? 0) - (right?.height ?? 0) }
 
-    /// The tree with the top of its left side as its top.
     private func rotatedRight() -> RangeGroup {
         guard let root = left else { return self }
         left = root.right
@@ -230,7 +222,6 @@ private final class RangeGroup {
         return root
     }
 
-    /// The tree with the top of its right side as its top.
     private func rotatedLeft() -> RangeGroup {
         guard let root = right else { return self }
         right = root.left

@@ -1,72 +1,70 @@
-// WatchLimits.swift: the bounds of watches.
-// Belongs here: numbers with their reason.
+// WatchLimits.swift: the limits of watches.
+// Belongs here: constants, each with its reason.
 
 enum WatchLimits {
-    /// Unsent bytes of a stream above which its watches stop taking events and read them later (W19).
+    /// The unsent bytes of a stream above which its watches fall behind and read their events later (W19).
     ///
-    /// No less than Transport's high-water mark: only above that it tells when the client has taken them.
+    /// Must be at least the transport's high-water mark, below which the transport does not report a drained stream.
     static let streamBufferedBytesMax = 1 << 20
-    /// Revisions with events in one step of catching up, and so in one response: what etcd sends (W10).
+    /// The maximum of revisions with events in one catch-up step, and so in one response, as in etcd (W10).
     static let catchUpRevisionsMax = 1000
-    /// Bytes of events in one step, of all watches together; exceeded only by the last revision.
+    /// The event bytes of one step, summed over all watches; only the last revision may exceed the limit.
     static let catchUpBytesMax = 1 << 20
-    /// Bytes after which the watches that are left wait for the next turn: many may want one large revision.
+    /// The bytes sent from a step after which the remaining watches wait a turn; many may match one large revision.
     static let catchUpBurstBytesMax = 2 * catchUpBytesMax
-    /// Changes looked at in one step, and in one turn of the loop: three milliseconds, at 0.9 µs each.
+    /// The changes scanned in one step and in one turn: 3 ms at 0.9 µs each.
     ///
-    /// Where they have to be read from the database file, a step ends as one of a list does. Only a step within a
-    /// larger revision goes on, in further turns.
+    /// Reads from the database file stop a step earlier, as for a list. A step within a larger revision continues in
+    /// later turns.
     static let catchUpChangesMax = 3_000
-    /// Watches that share a step, which indexes them anew: that takes about as long as reading for them.
+    /// The maximum of watches per step, at which indexing them takes about as long as reading for them.
     ///
-    /// If there are more, the same history is read as many times more.
+    /// Further watches need further steps, which read the same history again.
     static let catchUpWatchesMax = 4096
-    /// Watches that share a step however much they want.
+    /// The lower bound of `WatchHub.watchesPerStep`.
     static let catchUpWatchesMin = 256
-    /// Bytes of events that are kept for clients which have no room for them now; what is more is read again.
+    /// The event bytes kept for congested streams; the events of a larger step are dropped and read again.
     static let catchUpKeptBytesMax = 16 << 20
-    /// For so many changes read for the watch furthest behind, one may be read for that which waited longest.
+    /// This many changes read for the watch furthest behind allow one change to be read for the longest-waiting watch.
     static let catchUpReadsPerOutOfTurnRead = 4
-    /// How long to wait before asking a busy replica for events again, in milliseconds.
+    /// The delay before a refused subscription is retried.
     static let subscribeRetryMilliseconds: UInt64 = 20
-    /// How long a watch whose events could not be read waits, in milliseconds.
+    /// The delay before a watch whose events could not be read is retried.
     static let failedReadPauseMilliseconds: UInt64 = 100
-    /// How long watches that are behind wait between two steps while clients have too much to take, in milliseconds.
+    /// The delay between catch-up steps while clients have too much unread data.
     static let unreadPauseMilliseconds: UInt64 = 100
-    /// For how many bytes of what a turn sends a response counts at least: small ones take time, too.
+    /// The minimum that a response counts against a turn's limit, because small responses take time too.
     static let responseBytesMin = 1 << 10
-    /// Places in a batch for which a watch keeps the memory until the next one.
+    /// The largest capacity of `Watcher.pending` that is kept between batches.
     static let retainedMatchesMax = 256
-    /// What a watch is charged beside its keys.
+    /// The memory charged for a watch in addition to its keys.
     static let watchBytes = 640
-    /// A stream with fewer watches may use the reserve of memory.
+    /// A stream with fewer watches than this may use the memory reserve.
     static let lightLoadWatchesMax = 16
     /// The size of one part of a revision that is streamed.
     static let partBytes = 128 << 10
-    /// Responses without events that may wait behind such a revision; then flow control holds the client back.
+    /// The responses that may queue behind a streamed revision before flow control pauses the client.
     static let deferredResponsesMax = 100
-    /// Watches of one stream; beyond, creation is refused.
     static let watchesPerStreamMax = 100_000
 }
 
-/// The bounds of what all watches of one event loop take together.
+/// The limits that all watches of one event loop share.
 struct WatchLoopLimits {
-    /// Bytes of events that one turn sends, small responses counted as `responseBytesMin`: sockets are written to only
-    /// when it is over.
+    /// The event bytes that one turn may buffer; sockets are written only after the turn.
     var turnBytesMax = 64 << 20
-    /// What of it is always sent: events of ordinary size do not wait for clients that have much to take.
+    /// The bytes per turn that are always sent, so that slow clients do not delay ordinary events.
     var turnBytesMin: Int { turnBytesMax / 32 }
-    /// Bytes that clients may leave untaken before further ones come slowly.
+    /// The total of unread bytes above which sending is throttled.
     ///
-    /// No less than where Transport begins to drop what clients that hardly read leave untaken: they would slow down
-    /// all others for good. At twice as much it drops what clients that read well leave.
+    /// Must be at least the level at which the transport starts canceling slow clients, or those would throttle all
+    /// others permanently. At twice that level the transport cancels fast clients too.
     var unreadBytesMax = 256 << 20
     /// Bytes of events that are encoded at one time for all watches; a larger revision is streamed to each of them.
     var stepBytesMax = 16 << 20
     /// The largest revision that a watch without `fragment` gets: the limit of one gRPC message.
     var revisionBytesMax = Int(Int32.max) - 1024
-    /// Places in a batch that live watches note, of four bytes and some nanoseconds each.
+    /// The maximum of (watch, event) matches in one live batch; each costs four bytes and a few nanoseconds.
     var matchesMax = 1 << 20
-    /// The same in a step of catching up; what is too much is read again.
+    /// The maximum of matches in one catch-up step; watches beyond it are postponed to a later step.
     var catchUpMatchesMax = 4 << 20
 }

@@ -1,5 +1,5 @@
-// WatchService.swift: the Watch service: what is left once a request is decoded.
-// Belongs here: who may watch, when a stream ends. Never here: watches and their events (WatchHub.swift).
+// WatchService.swift: the handlers of the Watch service.
+// Belongs here: authorization, closing streams. Never here: watches and their events (WatchHub.swift).
 // Source: Rules.md W17, W20, W22.
 
 internal import Calls
@@ -7,7 +7,6 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// The requests of watch streams.
 final class WatchService {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -46,9 +45,9 @@ final class WatchService {
         }
     }
 
-    /// Why a caller may not have a watch; nil if it may.
+    /// The authorization error for a watch; nil if the watch is allowed.
     ///
-    /// What is watched is what is checked: both read the range of the request in the same way (W22).
+    /// The check and the watch both use `request.range`, so they cannot interpret the range differently (W22).
     private func refusal(_ call: any ServiceCall, _ request: WatchCreateRequest) -> RPCStatus? {
         #if SIMULATION
             if ServerBug.watchOfUsersRefused.isPlanted, call.credentials.token != nil {
@@ -65,7 +64,7 @@ final class WatchService {
         }
     }
 
-    /// The hub, after every watch that must not see newly published events has ended.
+    /// Returns the hub after canceling every watch that must not see newly published events.
     func reviewedHub() -> WatchHub {
         if admissions.hasUnconfirmed {
             review()
@@ -80,8 +79,8 @@ final class WatchService {
 
     /// Checks the unconfirmed watches again if permissions have changed.
     ///
-    /// The whole stream ends, with a code after which clients reconnect: each watch is then refused, or resumes, by
-    /// the permissions and the token that the client has by then.
+    /// A denied watch fails its whole stream, with a code that makes clients reconnect. Each watch is then authorized
+    /// again with the client's current token and permissions.
     private func review() {
         let mark = context.status.authMark
         guard reviewed != mark else { return }
@@ -102,14 +101,14 @@ final class WatchService {
     private static let stalePermissions = RPCStatus(
         .unavailable, "the watch was authorized by permissions that have changed: create it again")
 
-    /// Ends a half-closed stream whose last watch was canceled; all others go on (W17).
+    /// Finishes a half-closed stream whose last watch was canceled; all other streams stay open (W17).
     ///
-    /// etcd leaves it open. But jetcd has a stream for each watch, closes it so and never resets it: those would fill
-    /// the connection. The status is an error, which jetcd ignores by then; after `ok` it would tell its listener of
-    /// the end a second time.
+    /// etcd leaves such a stream open. But jetcd uses one stream per watch, and half-closes it without a reset, so the
+    /// streams would fill the connection. The status is an error, which jetcd ignores at that point; `ok` would make
+    /// jetcd notify its listener a second time.
     ///
-    /// Streams of refused watches stay. Without a permission jetcd tries again on a new stream, and still heeds the
-    /// old one: after `unavailable` it would try twice, after most other errors no more.
+    /// Streams of refused watches stay open. After a permission error jetcd retries on a new stream but still listens
+    /// to the old one: `unavailable` would make it retry twice, and most other errors would stop its retries.
     func finishIfAbandoned(_ stream: WatchStream) {
         guard stream.isHalfClosed, stream.isAbandoned, stream.transfer?.hasBegun != true,
             stream.call.isOpen

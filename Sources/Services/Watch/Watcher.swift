@@ -1,10 +1,9 @@
 // Watcher.swift: one watch, and the stream it belongs to.
-// Belongs here: their state. Never here: what happens to it (WatchHub.swift).
+// Belongs here: their state. Never here: creating, delivering and canceling (WatchHub.swift).
 // Source: Rules.md W1-W9.
 
 internal import Etcd
 
-/// One watch on a stream.
 final class Watcher {
     let id: Int64
     let stream: WatchStream
@@ -15,33 +14,30 @@ final class Watcher {
     private let skipsPuts: Bool
     private let skipsDeletes: Bool
 
-    /// The first revision that this watch has not been sent or passed by.
+    /// The first revision whose events have not been sent to this watch.
     ///
-    /// Only moved when the watch leaves or enters the live index, or catches up: a live watch has seen
-    /// everything the hub has delivered.
+    /// Not updated while the watch is live: a live watch has been sent everything up to `WatchHub.delivered`.
     var nextRevision: Int64
-    /// Its number in `WatchAdmissions`.
+    /// The watch's number in `WatchAdmissions`.
     var admission: UInt64 = 0
-    /// Whether the hub hands it events as they come.
+    /// Whether the watch receives events as they are published, rather than from the store.
     var isLive = false
-    /// Whether the client, or the server, ended it.
     var isCanceled = false
     /// Whether events were sent since the last progress interval (W14).
     var wasSent = false
-    /// Where the index that holds it keeps it among the watches of its range; the index's own.
+    /// The watch's position among the watches of the same range; maintained by `WatchIndex`.
     var indexPosition = 0
-    /// Places in the batch being delivered, or in the step of catching up, that this watch wants.
+    /// The indexes of this watch's events in the current batch or catch-up step.
     var pending: [Int32] = []
-    /// Whether the store could not be read for it a moment ago.
+    /// Whether a store read for this watch failed, and its retry is pending.
     var isUnreadable = false
-    /// Whether `nextRevision` is too large for a step, and has to be streamed to it.
+    /// Whether `nextRevision` is too large for a step, and has to be streamed by a `RevisionTransfer`.
     var awaitsTransfer = false
-    /// Whether its last events were held back for lack of memory.
+    /// Whether the watch's last events were held back for lack of memory.
     var isWaitingForMemory = false
-    /// What it is charged.
+    /// The memory charged for the watch, in bytes.
     let charge: Int
 
-    /// Whether a step of catching up may read for it.
     var canCatchUp: Bool { !isUnreadable && !stream.isCongested }
 
     static func charge(for request: WatchCreateRequest) -> Int {
@@ -73,34 +69,33 @@ final class Watcher {
 /// The watches of one call.
 package final class WatchStream {
     let call: any ServiceCall
-    /// By ascending id.
+    /// Sorted by ID.
     private(set) var watchers: [Watcher] = []
     private var nextID: Int64 = 0
-    /// Whether the client will send no more.
     var isHalfClosed = false
-    /// Whether the last watch was canceled, by either side, and the client has asked for none since; kept by the hub.
+    /// Whether the last watch was canceled, by either side, and no create request has followed; set by the hub.
     var isAbandoned = false
-    /// Where among its streams the hub keeps it, while it has watches; the hub's own.
+    /// The index in `WatchHub.streams` while the stream has watches.
     var hubPosition = 0
-    /// The client waits to hear that it has seen everything up to this revision at least; kept by the hub.
+    /// The revision that the stream's watches must reach before its progress request gets a response.
     var progressRequested: Int64?
     /// The revision of the newest progress request that waits for a step of the loop.
     var postponedProgress: Int64?
     /// The large revision that is being streamed; nothing else may be sent meanwhile.
     var transfer: RevisionTransfer?
-    /// Responses without events that wait for its end.
+    /// Responses without events that wait until `transfer` finishes.
     var deferred: [WatchResponseHead] = []
-    /// Whether the client was seen to have too much to take, and has not taken nearly all of it since.
+    /// Whether the buffered bytes exceeded their limit, and the stream has not drained since.
     private var wasFull = false
 
     init(call: any ServiceCall) {
         self.call = call
     }
 
-    /// Whether the client takes events more slowly than they come.
+    /// Whether the client reads more slowly than events arrive, or a transfer occupies the stream.
     ///
-    /// Once seen, that holds until `drained`: events for live watches would put off the moment that those behind
-    /// wait for.
+    /// A full stream stays congested until `drained`; otherwise live events could keep refilling the buffer, and starve
+    /// the watches that are behind.
     var isCongested: Bool {
         if call.bufferedBytes > WatchLimits.streamBufferedBytesMax { wasFull = true }
         #if SIMULATION
@@ -111,16 +106,14 @@ package final class WatchStream {
         return wasFull || transfer != nil
     }
 
-    /// The client has taken nearly all that was sent.
     func drained() { wasFull = false }
 
-    /// The watch of an id.
     func watcher(_ id: Int64) -> Watcher? {
         let position = firstIndex(notBefore: id)
         return position < watchers.count && watchers[position].id == id ? watchers[position] : nil
     }
 
-    /// The id for a new watch: the one asked for, or the next free one (W2); nil if it is taken.
+    /// The requested ID, or the next free ID if `requested` is 0 (W2); nil if the requested ID is in use.
     func takeID(requested: Int64) -> Int64? {
         if requested != 0 { return watcher(requested) == nil ? requested : nil }
         while watcher(nextID) != nil { nextID += 1 }
@@ -156,7 +149,7 @@ package final class WatchStream {
 }
 
 extension WatchCreateRequest {
-    /// The range watched: an empty key stands for "\0" (W3), in the one reading of range_end (W22).
+    /// The watched range; an empty key stands for "\0" (W3), and `range_end` means the same as in other requests (W22).
     var range: WatchRange {
         let start = key.isEmpty ? [0] : key.array
         switch KeyBounds(key: key, rangeEnd: rangeEnd).end {
@@ -174,7 +167,6 @@ extension WatchCreateRequest {
 }
 
 extension WatchRange {
-    /// The same range in the form of other requests.
     var bounds: KeyBounds {
         switch end {
         case .single: KeyBounds(start: Bytes(start), end: .single)

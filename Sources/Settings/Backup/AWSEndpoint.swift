@@ -5,12 +5,11 @@
 
 internal import Etcd
 
-/// The server for S3.
 package struct S3Endpoint: Equatable, Sendable {
     package let url: WebURL
-    /// Whether the bucket is named in the host, where its name allows that.
+    /// Whether the bucket name is part of the host name, if it is a valid DNS name.
     let isVirtualHosted: Bool
-    /// The host of S3 Transfer Acceleration, if that is asked for.
+    /// The host of S3 Transfer Acceleration, if that is enabled.
     var acceleratedHost: String?
 
     /// The host that serves a bucket, and the bucket's path there, without a final slash.
@@ -33,7 +32,7 @@ struct AWSEndpoints {
     private let isFIPS: Bool
     private let settings: AWSSettings
 
-    /// By the prefix of their regions: the domain of a partition, and that of its dual-stack endpoints.
+    /// The region prefix, domain and dual-stack domain of each partition other than the standard one.
     private static let partitions = [
         ("cn-", "amazonaws.com.cn", "api.amazonwebservices.com.cn"),
         ("eusc-", "amazonaws.eu", "api.amazonwebservices.eu"),
@@ -47,7 +46,7 @@ struct AWSEndpoints {
         self.settings = settings
         let given = settings.value("AWS_REGION", "AWS_DEFAULT_REGION", or: "region")
         let text = given?.text ?? "us-east-1"
-        // Other stores have regions that Amazon would refuse, so this only checks that it fits into a header.
+        // S3-compatible stores use other region names, so check only that the name is valid in a header.
         guard text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw .conflict(text: "\(given?.name ?? "") is not a region such as us-east-1")
         }
@@ -56,7 +55,6 @@ struct AWSEndpoints {
         isFIPS = plain != text || settings.isOn("use_fips_endpoint")
     }
 
-    /// Whether the profile asks for S3 Transfer Acceleration.
     var isAccelerated: Bool { isOnForS3("use_accelerate_endpoint") }
 
     func s3() throws(ConfigurationError) -> S3Endpoint {
@@ -142,7 +140,7 @@ struct AWSEndpoints {
             }
         }
         if let given = settings.value(or: "endpoint_url") { return try given.url() }
-        // botocore ignores these, but whoever wrote them does not want requests to go to Amazon.
+        // botocore ignores these misplaced settings, but the operator clearly did not mean requests to go to Amazon.
         let misplaced = [
             profile["\(service).endpoint_url"], profile["\(service)api.endpoint_url"],
             services["endpoint_url"], services[service],

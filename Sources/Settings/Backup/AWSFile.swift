@@ -9,16 +9,14 @@ struct AWSFile {
     struct Section {
         /// The words between the brackets, without quotes.
         let header: [String]
-        /// By name in lower case.
-        ///
-        /// A nested setting has a name such as `s3.addressing_style`.
+        /// Keyed by lowercase name; a nested setting has a name such as `s3.addressing_style`.
         var settings: [String: String] = [:]
         /// The number of the first line that could not be parsed.
         var invalidLine: Int?
     }
 
     let path: String
-    /// The first has no header: it stands for the lines before any section.
+    /// The first section has no header, and stands for the lines before any header.
     private var sections = [Section(header: [])]
 
     init(path: String, text: String) {
@@ -67,9 +65,7 @@ struct AWSFile {
         return chosen.map { Self.merged($0.settings, over: inherited?.settings ?? [:]) }
     }
 
-    /// Combines two sections.
-    ///
-    /// A nested block replaces the other section's block as a whole.
+    /// Merges two sections; a nested block in `upper` replaces the whole block in `lower`.
     static func merged(_ upper: [String: String], over lower: [String: String]) -> [String: String]
     {
         upper.merging(lower.filter { upper[String($0.key.prefix { $0 != "." })] == nil }) {

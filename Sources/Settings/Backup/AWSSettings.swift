@@ -9,21 +9,17 @@ internal import Glibc
 /// One profile, from both files.
 struct AWSProfile {
     let name: String
-    /// Its section in each file; empty if there is none.
+    /// The profile's section in each file; empty if there is none.
     var config: [String: String] = [:]
     var credentials: [String: String] = [:]
 
-    /// All settings, also those with an empty value.
-    ///
-    /// The credentials file takes precedence.
+    /// All settings, including empty ones; the credentials file takes precedence.
     var settings: [String: String] { AWSFile.merged(credentials, over: config) }
 
     /// The value of a setting, unless it is missing or empty.
     subscript(setting: String) -> String? { settings[setting].flatMap { $0.isEmpty ? nil : $0 } }
 
-    /// An error about this profile.
-    ///
-    /// `problem` must not quote a value that may be secret.
+    /// An error about this profile; `problem` must not quote a value that may be secret.
     func error(_ problem: String) -> ConfigurationError {
         .conflict(text: "AWS profile \"\(name)\": \(problem)")
     }
@@ -70,7 +66,7 @@ struct AWSSettings {
         }
     }
 
-    /// A variable that is not empty, without the newline that values from files often have.
+    /// A variable's value without the trailing newline that values from files often have; nil if unset or empty.
     func variable(_ name: String) -> String? {
         let text = AWSFile.trimmed((environment[name] ?? "")[...])
         return text.isEmpty ? nil : text
@@ -90,9 +86,7 @@ struct AWSSettings {
         }
     }
 
-    /// Whether a switch is `true`, in any case.
-    ///
-    /// Its variable is its name in upper case, after `AWS_`.
+    /// Whether a setting, or its variable `AWS_<SETTING>`, is `true`, ignoring case.
     func isOn(_ setting: String) -> Bool {
         value("AWS_\(setting.uppercased())", or: setting)?.text.lowercased() == "true"
     }
@@ -156,9 +150,7 @@ struct AWSSettings {
         return "\(home)\(result.dropFirst())"
     }
 
-    /// The user's home directory in the password database.
-    ///
-    /// A service may have no `HOME`.
+    /// The user's home directory from the password database, because a service may have no `HOME`.
     private static var accountHome: String? {
         var entry = passwd()
         var found: UnsafeMutablePointer<passwd>?

@@ -1,34 +1,34 @@
-// BackupSettings.swift: what the --martlet-backup-… flags say.
+// BackupSettings.swift: the values of the --martlet-backup-… flags.
 // Belongs here: values. Never here: making a backup (BackupScheduler.swift).
 
 /// When and where full backups are made, and whether changes are archived continuously.
 package struct BackupSettings: Sendable, Equatable {
-    /// Which member makes them.
+    /// Which member takes the backups.
     package enum Source: String, Sendable, CaseIterable {
-        /// Whoever leads when one is due: all members can have the same flags.
+        /// The leader at the time, so that all members can have the same flags.
         case leader
-        /// This member, whether it leads or not.
+        /// This member, even as a follower.
         case member
     }
 
-    /// Where they go; empty for none.
+    /// Empty if no backup directory is configured.
     package var directory = ""
     package var interval = Duration.zero
-    /// How many of this cluster's are kept.
+    /// How many of this cluster's backups are kept.
     package var keep = 0
     package var source = Source.leader
-    /// Where each is copied to; nil for nowhere.
+    /// The bucket to which each backup is uploaded, if any.
     package var bucket: BucketLocation?
-    /// How fast one is written, and copied; nil for as fast as the disk takes it.
+    /// The rate limit for writing and uploading a backup; nil for unlimited.
     package var bytesPerSecond: Int64?
     /// Whether committed changes are archived: in the bucket if there is one, else in the directory.
     package var isContinuous = false
-    /// How old the oldest change that the archive lacks may be.
+    /// The recovery point objective: the maximum age of a committed change that is not yet archived.
     package var rpo = Duration.zero
-    /// How far back the archive reaches at least.
+    /// The minimum history that the archive keeps.
     package var retention = Duration.zero
     package var encryption = Encryption.none
-    /// The KMS key of the encryption; empty for the bucket's.
+    /// The KMS key for server-side encryption; empty for the bucket's default key.
     package var kmsKey = ""
 
     /// The server-side encryption that uploads ask for.

@@ -2,7 +2,7 @@
 // Belongs here: putting these together, and reloading a rotated key. Never here: the rules for each
 // (AWSEndpoint.swift, CredentialSource.swift, ProxySettings.swift), or any request (Server/Backup/S3).
 
-/// Who accesses a bucket, and by which server.
+/// The endpoint, credentials and proxies for accessing a bucket.
 package struct BucketAccess: Sendable {
     package let source: CredentialSource
     package let region: String
@@ -20,7 +20,7 @@ package struct BucketAccess: Sendable {
     /// Resolves the variables of a process, and the files that they name.
     ///
     /// - Parameters:
-    ///   - subject: what needs the credentials, for the error.
+    ///   - subject: the flag or command that needs the credentials, for error messages.
     ///   - read: returns the text of a file, or nil.
     /// - Throws: if no source of credentials is configured, or a setting is invalid or not supported.
     package init(
@@ -60,7 +60,7 @@ package struct BucketAccess: Sendable {
         ]
     }
 
-    /// The source with the key that the shared files hold now.
+    /// Reloads the credentials, to pick up a key that was rotated in the shared files.
     ///
     /// - Throws: if anything else has changed. A file that is being rewritten must not select another identity, and
     ///   a key for another server must not be used with this one.

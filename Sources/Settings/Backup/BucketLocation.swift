@@ -6,12 +6,11 @@ package import Etcd
 /// A bucket and key prefix, written as `s3://BUCKET/PREFIX`.
 package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
     package let bucket: String
-    /// In front of each name; empty, or with a slash at its end.
+    /// The prefix of every object name; empty, or ending with a slash.
     package let prefix: String
 
     package var description: String { "s3://\(bucket)/\(prefix)" }
 
-    /// Reads the flag's value.
     package init(_ text: String) throws(ValueError) {
         let (scheme, rest) = text.splitOnce(at: "://")
         guard scheme == "s3", let rest else { throw Self.formatError }
@@ -35,6 +34,6 @@ package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
     }
 
     private static let formatError = ValueError(expected: "a location such as s3://bucket/prefix")
-    /// An object's name has 1024 bytes at most; a backup's own are below 200.
+    /// An object name is limited to 1024 bytes, and a backup's name adds fewer than 200.
     private static let prefixBytesMax = 800
 }

@@ -5,15 +5,14 @@
 
 internal import Etcd
 
-/// An access key.
 package struct AccessKey: Equatable, Sendable {
     package let id: String
     package let secret: String
-    /// Of a temporary key; otherwise empty.
+    /// Empty unless the key is temporary.
     package let sessionToken: String
-    /// Seconds since 1970; nil if it does not expire, or that is not known.
+    /// Seconds since 1970; nil if the key does not expire or its expiry is unknown.
     package var expiry: Int64?
-    /// The profile and file that hold it; empty for any other key.
+    /// The file and profile that hold the key; empty if the key is not from a shared file.
     var origin = ""
 
     package init(id: String, secret: String, sessionToken: String) {
@@ -77,7 +76,7 @@ struct CredentialChain {
             "credential_process", "web_identity_token_file", "sso_session", "sso_start_url",
         ]
 
-    /// Nil if none is configured.
+    /// Returns nil if no source is configured.
     func source() throws(ConfigurationError) -> CredentialSource? {
         if let key = try environmentKey() { return key }
         let profile = settings.profile
@@ -94,7 +93,7 @@ struct CredentialChain {
         return try instance(isRequested: false)
     }
 
-    /// A warning if variables take the place of the credentials of a profile that was named.
+    /// A warning if environment variables override the credentials of an explicitly selected profile.
     var warnings: [String] {
         let profile = settings.profile
         let names =
@@ -123,9 +122,9 @@ struct CredentialChain {
         profile["role_arn"] != nil && profile["web_identity_token_file"] == nil
     }
 
-    /// The credentials that a profile has without the help of another source.
+    /// The credentials that a profile supplies directly, without assuming a role through another source.
     ///
-    /// - Parameter usesVariables: whether the variables of a web identity count; not so in a source profile.
+    /// - Parameter usesVariables: whether the web identity variables apply; false for a source profile.
     private func ownSource(
         of profile: AWSProfile, usesVariables: Bool
     ) throws(ConfigurationError) -> CredentialSource? {
@@ -155,9 +154,7 @@ struct CredentialChain {
         return try key(in: profile.config, file: "config", of: profile)
     }
 
-    /// The key in one file's section.
-    ///
-    /// A session token in the other file belongs to another key.
+    /// The key in one file's section; a session token in the other file is ignored, as it belongs to another key.
     private func key(
         in section: [String: String], file: String, of profile: AWSProfile
     ) throws(ConfigurationError) -> CredentialSource? {
@@ -205,9 +202,7 @@ struct CredentialChain {
         return .role(role, signedBy: signer)
     }
 
-    /// The credentials of a source profile.
-    ///
-    /// Here a key takes precedence over a role, so a profile may name itself.
+    /// The credentials of a source profile, where a key takes precedence over a role so that a profile may name itself.
     private func source(
         in profile: AWSProfile, for parent: AWSProfile, visited: [String]
     ) throws(ConfigurationError) -> CredentialSource {
@@ -243,7 +238,7 @@ struct CredentialChain {
         return found
     }
 
-    // MARK: the machine's role
+    // MARK: container and instance roles
 
     private func container() throws(ConfigurationError) -> CredentialSource? {
         let relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"

@@ -5,9 +5,8 @@
 internal import Calls
 internal import Etcd
 
-/// The proxies of a process.
 package struct ProxySettings: Sendable {
-    /// A proxy that is spoken to without TLS; requests with TLS go through a tunnel.
+    /// A proxy reached over plain HTTP; HTTPS requests are tunneled through it.
     package struct Proxy: Equatable, Sendable {
         package let host: String
         package let port: Int
@@ -55,7 +54,7 @@ package struct ProxySettings: Sendable {
                 ? nil : "Basic \(String(decoding: encoded, as: UTF8.self))")
     }
 
-    /// The proxy for a server; nil for loopback, and for what NO_PROXY names.
+    /// The proxy for a server; nil for loopback addresses and for hosts that NO_PROXY lists.
     package func proxy(for host: String, port: Int, isSecure: Bool) -> Proxy? {
         let host = host.lowercased()
         let isExcepted = exceptions.contains { entry in

@@ -1,49 +1,49 @@
-// BootstrapError.swift: why a member must not begin with the settings and data it has.
-// Belongs here: the cases and their texts for operators. Never here: deciding (BootstrapPlan).
-// Source: etcd 3.5.16's texts where it has them, each followed by what to do.
+// BootstrapError.swift: reasons why a member must not start with its settings and data.
+// Belongs here: the cases and their messages for operators. Never here: the decision (BootstrapPlan.swift).
+// Source: etcd 3.5.16's messages where it has them, each followed by advice.
 
 package import Etcd
 package import Member
 
-/// A reason not to begin; nothing was written.
+/// A reason to refuse startup; nothing was written.
 package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     /// `--name` is not in `--initial-cluster`.
     case nameUnknown(String, cluster: String)
-    /// A founder has no name.
+    /// An initial member has no name.
     case nameMissing(cluster: String)
-    /// Two members, or one twice, have the same URL.
+    /// A peer URL appears twice in `--initial-cluster`.
     case duplicateURL(cluster: String)
     /// `--initial-cluster` gives this member URLs that it does not advertise.
     case notAdvertised([String], advertised: [String])
     /// This member advertises URLs that `--initial-cluster` does not give it.
     case notInCluster([String], cluster: String)
-    /// Nobody told who the members are.
+    /// None of these peer URLs responded with the member list.
     case noResponse([String])
-    /// The cluster has more or fewer members than were given.
+    /// The running cluster has a different number of members than `--initial-cluster`.
     case memberCount(running: [WireMember], given: Int)
-    /// A member of the cluster was not given.
+    /// A member of the running cluster is not in `--initial-cluster`.
     case unmatched(WireMember, running: [WireMember])
     /// No member of the cluster has this member's URLs.
     case ownURLsUnknown([String], running: [WireMember])
-    /// The others know this id as one that has started, or has voted: the directory's data is gone.
+    /// The peers know that this member ID has started or voted before, so its data has been lost.
     case alreadyBootstrapped(UInt64)
-    /// The id was removed, and never comes back (K5).
+    /// The member ID was removed from the cluster and cannot be reused (K5).
     case removed(UInt64)
-    /// An earlier start was refused for one of these two reasons; the file says which.
+    /// An earlier start failed with `alreadyBootstrapped` or `removed`; the file records which.
     case refusedBefore(file: String)
     /// A peer has shown that this directory's store is not the cluster's; the marker file records the evidence.
     case superseded(String, marker: String)
-    /// The same of a migrated store, which may be the newer one.
+    /// Like `superseded`, but for a migrated store, which may be newer than the cluster's.
     case diverged(String, marker: String)
-    /// A peer has etcd's data, in which this member has started, and waits for a majority to migrate it.
+    /// A peer has etcd data in which this member has already started, and waits for a majority to migrate that data.
     case migrationPending(peer: UInt64)
     /// etcd runs at the peer URL of another initial member.
     case etcdRunning(url: String)
-    /// The members given run another cluster than the one to be founded.
+    /// The listed peers belong to a different cluster than the one that these settings would bootstrap.
     case otherCluster(running: UInt64, own: UInt64)
-    /// The directory has a member's data, and not the file that says whose.
+    /// The directory has member data but no identity file.
     case identityMissing(directory: String)
-    /// The cluster did not replace the member whose data is gone.
+    /// The cluster refused to replace the member that lost its data.
     case notReplaced(UInt64, EtcdError)
 
     package var description: String {
@@ -194,7 +194,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
 private func list(_ urls: [String]) -> String { urls.joined(separator: ",") }
 
 extension BootstrapError {
-    /// Why another founder refuses a member without data; nil if it does not.
+    /// Maps another initial member's verdict on a member without data to an error; nil if it is not a refusal.
     package init?(_ verdict: BootstrapVerdict, to member: UInt64) {
         switch verdict {
         case .removed: self = .removed(member)

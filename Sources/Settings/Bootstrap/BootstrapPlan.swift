@@ -1,33 +1,33 @@
-// BootstrapPlan.swift: the ids and members with which a member without data begins.
+// BootstrapPlan.swift: the IDs and member list with which a member without data starts.
 // Belongs here: what a peer's response means for these settings. Never here: the decision (StartDecision.swift),
-// asking (the bootstrap channel), texts of refusals (BootstrapError).
+// sending requests (the bootstrap channel), error messages (BootstrapError.swift).
 // Source: Rules.md G17, K9, K10; etcd's checks before bootstrap, observed on 3.5.16.
 
 package import Etcd
 package import Member
 package import Storage
 
-/// What a member without data does at its start.
+/// The startup action of a member without data.
 package enum BootstrapPlan: Equatable, Sendable {
-    /// Begin a cluster with these members; all initial members compute the same list.
+    /// Bootstrap a cluster with these members; all initial members compute the same list.
     case bootstrap(Identity, members: [MemberRow])
-    /// Take the place of a member that was added and never started.
+    /// Join as a member that was added but has never started.
     case join(Identity, members: [MemberRow])
-    /// Ask again: this member seems never to have started, but whoever said so does not lead.
+    /// Query again: this member appears never to have started, but the responding peer is not the leader.
     ///
-    /// A table of the past shows one so that has voted since, and then lost its disk.
+    /// A stale member list can show a member as unstarted although it has since voted and lost its disk.
     case retry
-    /// Ask the cluster for a fresh identity in place of a member whose data is gone, then join with it.
+    /// Ask the cluster to replace the member that lost its data with a new member ID, then join with that ID.
     ///
-    /// Its old id must not be used again: with the disk went votes and acknowledgements that others rely
-    /// on. The request is `MemberReplaceRequest`; its answer, a MemberAddResponse, names the new id.
+    /// The old ID must not be reused: votes and acknowledgements that other members rely on were lost with the disk.
+    /// The request is `MemberReplaceRequest`; the response, a MemberAddResponse, carries the new ID.
     case rejoin(old: MemberRow, clusterID: UInt64, members: [MemberRow])
 
-    /// Applies `StartDecision` to a response; it asks nobody and writes nothing.
+    /// Applies `StartDecision` to a peer's response, without any I/O.
     ///
     /// - Parameters:
-    ///   - store: what the directory holds, for which the decision was to ask the peers.
-    ///   - running: what a member of ``peersToQuery(_:)`` said; nil if none responded.
+    ///   - store: the state of the data directory, which must be one that requires asking the peers.
+    ///   - running: the response of a peer from ``peersToQuery(_:)``; nil if none responded.
     package static func decide(
         _ configuration: Configuration, store: StoreFinding = .none, running: BootstrapResponse?
     ) throws(BootstrapError) -> BootstrapPlan {
@@ -47,7 +47,7 @@ package enum BootstrapPlan: Equatable, Sendable {
         }
     }
 
-    /// Whom to ask before an empty directory is used: the other members, and about which id.
+    /// The peer URLs to query before an empty data directory is used, and the request to send them.
     package static func peersToQuery(
         _ configuration: Configuration
     ) -> (urls: [EndpointURL], request: BootstrapRequest) {
@@ -62,7 +62,7 @@ package enum BootstrapPlan: Equatable, Sendable {
         return (others.flatMap(\.peerURLs), request)
     }
 
-    /// What to ask for when a member rejoins.
+    /// The request that a rejoining member sends to replace its old ID.
     package static func replacement(of old: MemberRow, _ configuration: Configuration)
         -> MemberReplaceRequest
     {
@@ -71,7 +71,6 @@ package enum BootstrapPlan: Equatable, Sendable {
 }
 
 extension BootstrapPlan: CustomStringConvertible {
-    /// What happens, for the log.
     package var description: String {
         switch self {
         case .bootstrap(let identity, let members):

@@ -1,13 +1,13 @@
-// ClusterDiscovery.swift: who founds a cluster, by the SRV records of a domain.
-// Belongs here: which record is this member's, and what the others are called. Never here: asking
-// (SystemResolver.swift), when that is done (Configuration+Discovery.swift).
-// Source: etcd, client/pkg/srv and server/embed, with its texts. Stricter in two things. A host without an address is
-// an error: etcd leaves it out, and founds another cluster than the members that know it. And TLS needs a CA file:
-// without one etcd expects the domain in every certificate, where ours are checked for the host of the URL.
+// ClusterDiscovery.swift: finds the initial members from the SRV records of a domain.
+// Belongs here: recognizing this member's record, and naming the other members. Never here: DNS queries
+// (SystemResolver.swift), when discovery runs (Configuration+Discovery.swift).
+// Source: etcd, client/pkg/srv and server/embed, including its messages. Martlet is stricter in two ways. A host that
+// does not resolve is an error: etcd omits it, and so bootstraps a different cluster than the members that resolve it.
+// TLS needs a CA file: without one etcd expects the domain in every certificate, but Martlet checks the URL's host.
 
 package import Etcd
 
-/// Looks names up.
+/// A DNS resolver.
 package protocol NameService {
     /// The SRV records of a name; at least one.
     func services(_ name: String) throws(LookupError) -> [ServiceRecord]
@@ -15,15 +15,14 @@ package protocol NameService {
     func addresses(_ host: String) throws(LookupError) -> [String]
 }
 
-/// Why a name could not be looked up.
 package enum LookupError: Error, Equatable, CustomStringConvertible {
-    /// There is no such name, or no such record of it.
+    /// The name does not exist, or has no record of the requested type.
     case notFound
-    /// No name server answered, or none could.
+    /// No name server responded, or all of them failed.
     case noResponse
-    /// What came is no answer that can be used.
+    /// The response is truncated, invalid or too large.
     case malformed
-    /// Everything together has taken too long.
+    /// The overall deadline for lookups has passed.
     case timedOut
 
     package var description: String {
@@ -36,15 +35,15 @@ package enum LookupError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Why a domain does not lead to a cluster.
+/// A reason why SRV discovery failed.
 package enum DiscoveryError: Error, Equatable, CustomStringConvertible {
-    /// None of the services has records; a text for each.
+    /// No service has SRV records; holds one error message per service.
     case noRecords([String])
-    /// A host of a record, or of this member, has no address.
+    /// A host in an SRV record or in this member's advertised URLs does not resolve.
     case hostUnknown(String, LookupError)
-    /// No record is this member's; perhaps one would be, but for the reason.
+    /// No record matches this member; `reason` explains a near match, if there was one.
     case notListed(name: String, reason: String?)
-    /// Whoever forges answers could name any host that has a certificate.
+    /// TLS without a CA file: a forged DNS response could name any host that has a publicly trusted certificate.
     case needsCA(EndpointURL)
 
     package var description: String {
@@ -68,15 +67,13 @@ package enum DiscoveryError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// What a domain says of a cluster.
 package struct DiscoveredCluster: Equatable, Sendable {
-    /// This member under its name, then each other one under a number.
+    /// This member under its configured name, followed by the other members, which are named by number.
     package let members: [InitialMember]
-    /// What this member advertises, with the hosts that the records name.
+    /// This member's advertised peer URLs, with the host names from the matching SRV records.
     package let advertisedURLs: [EndpointURL]
 }
 
-/// Finds the members of the cluster that a configuration is for.
 package struct ClusterDiscovery {
     let configuration: Configuration
     let names: any NameService
@@ -85,7 +82,7 @@ package struct ClusterDiscovery {
         (self.configuration, self.names) = (configuration, names)
     }
 
-    /// Asks for all records and compares their addresses with this member's.
+    /// Queries all SRV records and identifies this member's by address and port.
     package func find() throws(DiscoveryError) -> DiscoveredCluster {
         var own: [OwnAddress] = []
         for url in configuration.initialAdvertisePeerURLs {
@@ -108,7 +105,7 @@ package struct ClusterDiscovery {
                 found.add(record, of: service, at: try addresses(record.host))
             }
         }
-        // Members speak either TLS or plain text, so one service without records is normal.
+        // Members use either TLS or plaintext, so it is normal for one service to have no records.
         guard failures.count < services.count else { throw .noRecords(failures) }
         return try checked(found)
     }
@@ -128,7 +125,7 @@ package struct ClusterDiscovery {
         let own = InitialMember(name: configuration.name, peerURLs: found.ownURLs)
         let members = [own] + found.others
         let tls = configuration.peerTLS
-        // Certificates that members make themselves are not checked at all.
+        // With --peer-auto-tls, peer certificates are not verified at all.
         let isSelfSigned = tls.autoTLS && tls.certFile.isEmpty
         let secure = members.flatMap(\.peerURLs).first(where: \.scheme.isSecure)
         if let secure, tls.trustedCAFile.isEmpty, !isSelfSigned { throw .needsCA(secure) }
@@ -136,20 +133,20 @@ package struct ClusterDiscovery {
     }
 }
 
-/// A URL that this member advertises, and where it leads.
+/// An advertised peer URL of this member, and the IP addresses that its host resolves to.
 private struct OwnAddress {
     var url: EndpointURL
     let addresses: [String]
 }
 
-/// The members that the records have named so far.
+/// Accumulates the members as SRV records are processed.
 private struct FoundMembers {
     let name: String
-    /// Once a record names a place, its URL is the record's.
+    /// This member's advertised URLs; a matching record replaces the URL with its own.
     var own: [OwnAddress]
     private(set) var ownURLs: [EndpointURL] = []
     private(set) var others: [InitialMember] = []
-    /// Why a record that leads to this member was left out.
+    /// Why a record with this member's address and port was rejected.
     private(set) var mismatch: String?
     private var number = 0
 
@@ -168,7 +165,7 @@ private struct FoundMembers {
                 $0.url.port == url.port && !addressSet.isDisjoint(with: $0.addresses)
             })
         else {
-            // This member may be called by a number, too.
+            // Skip the number if it is this member's name.
             if "\(number)" == name { number += 1 }
             others.append(InitialMember(name: "\(number)", peerURLs: [url]))
             number += 1

@@ -10,7 +10,7 @@ package import Storage
 extension Configuration {
     /// The initial members, sorted by ID so that each of them computes the same list.
     ///
-    /// Client URLs follow when a member publishes them (K9).
+    /// Client URLs are added later, when each member announces them (K9).
     package var initialMemberRows: [MemberRow] {
         let rows = initialCluster.map { member in
             MemberRow(
@@ -27,7 +27,7 @@ extension Configuration {
         guard let own = initialCluster.first(where: { $0.name == name }) else {
             throw .nameUnknown(name, cluster: initialClusterText)
         }
-        // One without a name would found a cluster with the others and never find itself in it.
+        // A nameless member would be part of the bootstrapped cluster but could never find its own entry.
         guard initialClusterState == .existing || initialCluster.allSatisfy({ !$0.name.isEmpty })
         else { throw .nameMissing(cluster: initialClusterText) }
         let urls = initialCluster.flatMap(\.peerURLs)
@@ -37,7 +37,7 @@ extension Configuration {
         return own
     }
 
-    /// Refuses a founder whose two settings of its own URLs differ.
+    /// Checks that this member's URLs in `--initial-cluster` match `--initial-advertise-peer-urls`.
     package func checkAdvertisedURLs(of own: InitialMember) throws(BootstrapError) {
         let advertised = initialAdvertisePeerURLs
         let extra = own.peerURLs.filter { !advertised.contains($0) }
@@ -51,7 +51,6 @@ extension Configuration {
         }
     }
 
-    /// `--initial-cluster` as it is written.
     private var initialClusterText: String {
         initialCluster.flatMap { member in member.peerURLs.map { "\(member.name)=\($0)" } }
             .joined(separator: ",")

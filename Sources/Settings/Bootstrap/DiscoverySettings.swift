@@ -1,28 +1,27 @@
-// DiscoverySettings.swift: where the members of a new cluster are named: the domain in which DNS does.
-// Belongs here: the settings, and which records follow from them. Never here: asking (SystemResolver.swift), what
-// the answers mean (ClusterDiscovery.swift).
+// DiscoverySettings.swift: settings for discovering the initial members of a new cluster.
+// Belongs here: the settings, and the SRV names derived from them. Never here: DNS queries (SystemResolver.swift),
+// interpreting the responses (ClusterDiscovery.swift).
 // Source: etcd's --discovery-srv and --discovery-srv-name; RFC 2782 for the form of the names.
 
 internal import Etcd
 
-/// Where SRV records stand in for `--initial-cluster`.
+/// Settings for SRV records or a discovery service, which replace `--initial-cluster`.
 package struct DiscoverySettings: Equatable, Sendable {
-    /// Empty if the members are given otherwise; with a final dot no other domain is searched.
+    /// The domain of the SRV records, or empty if they are not used; a trailing dot disables the DNS search list.
     package var domain = ""
-    /// What the names of the services end in, where several clusters share the domain; empty for nothing.
+    /// The suffix of the service names, which separates clusters that share a domain; may be empty.
     var suffix = ""
     /// The service at which initial members register.
     package var registry = RegistrySettings()
 
-    /// Whether somebody else names the members.
     package var isOn: Bool { !domain.isEmpty || registry.isOn }
 
-    /// A service that members may be listed under.
+    /// An SRV service under which members may be listed.
     struct Service: Equatable, Sendable {
         let name: String
-        /// What those that are listed speak between members.
+        /// The scheme of the peer URLs of the members listed under this service.
         let scheme: EndpointURL.Scheme
-        /// The name that the records have.
+        /// The full DNS name to query.
         let recordName: String
     }
 
@@ -30,7 +29,7 @@ package struct DiscoverySettings: Equatable, Sendable {
         ("etcd-server-ssl", .https), ("etcd-server", .http),
     ]
 
-    /// All services, in the order in which etcd asks for them.
+    /// All services, in the order in which etcd queries them.
     var services: [Service] {
         Self.kinds.map { kind in
             let name = suffix.isEmpty ? kind.name : "\(kind.name)-\(suffix)"
@@ -39,12 +38,12 @@ package struct DiscoverySettings: Equatable, Sendable {
         }
     }
 
-    /// Whether a text can be the end of the services' names.
+    /// Whether `text` is a valid suffix for the service names.
     static func isSuffix(_ text: String) -> Bool {
         !text.contains(".") && DomainName.isValid("_etcd-server-ssl-\(text)")
     }
 
-    /// Checks what was given together with these members of `--initial-cluster`, and with `--martlet-members`.
+    /// Checks that at most one bootstrap method is set, counting `--initial-cluster` and `--martlet-members`.
     func check(
         alongside cluster: [InitialMember], _ seeds: MemberSeeds
     ) throws(ConfigurationError) {
@@ -62,9 +61,8 @@ package struct DiscoverySettings: Equatable, Sendable {
     }
 }
 
-/// Recognises the names of hosts, domains and services.
 package enum DomainName {
-    /// Labels of letters, digits, "-" and "_" between dots; RFC 1035 has their lengths.
+    /// Whether `text` is dot-separated labels of letters, digits, "-" and "_", within the length limits of RFC 1035.
     package static func isValid(_ text: String) -> Bool {
         let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         return text.utf8.count <= 253

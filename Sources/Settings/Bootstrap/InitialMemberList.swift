@@ -1,19 +1,19 @@
 // InitialMemberList.swift: derives the initial members from the registrations at a discovery service.
 // Belongs here: the decision, given size and registrations. Never here: fetching them (Server/Bootstrap).
-// Source: etcd's server/etcdserver/api/v2discovery and v3discovery, with its texts.
+// Source: etcd's server/etcdserver/api/v2discovery and v3discovery, including its messages.
 //
-// Registrations are immutable and ordered by arrival at the service. Every view therefore starts with the same ones,
-// and all initial members compute the same list, however stale their responses are.
+// Registrations are immutable and ordered by arrival at the service. Every response therefore starts with the same
+// registrations, and all initial members compute the same list, however stale their responses are.
 
 internal import Etcd
 
-/// One member at a discovery service.
+/// A member's entry at a discovery service.
 package struct Registration: Equatable, Sendable {
-    /// The member's id, as etcd writes it.
+    /// The member ID in etcd's hexadecimal format.
     package let id: String
-    /// "name=url,name=url".
+    /// The member's name and peer URLs, as "name=url,name=url".
     package let text: String
-    /// Later ones have greater numbers.
+    /// Increases with the order of arrival at the service.
     package let order: Int64
 
     package init(id: String, text: String, order: Int64) {
@@ -21,22 +21,21 @@ package struct Registration: Equatable, Sendable {
     }
 }
 
-/// Why a discovery service does not lead to a cluster.
+/// A reason why bootstrapping through a discovery service failed.
 package enum RegistryError: Error, Equatable, CustomStringConvertible {
-    /// There is no such token, or its time is over.
+    /// The token does not exist or has expired.
     case unknownToken(String)
     case badSize(String)
-    /// The cluster has its initial members without this member.
+    /// Other members have already taken all registrations that the cluster size allows.
     case full
-    /// What a member registered can't be read.
     case malformed(Registration)
-    /// Two members have one name, or one URL.
+    /// Two registrations share a name or a URL.
     case duplicate(name: String)
-    /// The same id with other names or URLs.
+    /// This member's ID is already registered with a different name or different URLs.
     case conflictingRegistration(Registration)
-    /// What answers is no such service.
+    /// The endpoint does not respond like a discovery service.
     case badEndpoint(String)
-    /// It refuses.
+    /// The service rejected the request.
     case refused(String)
 
     package var description: String {
@@ -65,12 +64,11 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
 
 /// The initial members, as far as the current registrations determine them.
 package enum InitialMemberList: Equatable, Sendable {
-    /// Others have to register first.
+    /// More members have to register first.
     case incomplete(found: Int)
-    /// These found the cluster.
     case complete([InitialMember])
 
-    /// Finds the initial members: the first ones that registered.
+    /// Selects the first `size` registrations as the initial members.
     package init(_ registrations: [Registration], size: Int) throws(RegistryError) {
         let first = registrations.sorted { ($0.order, $0.id) < ($1.order, $1.id) }.prefix(size)
         guard first.count == size else {
@@ -97,7 +95,7 @@ package enum InitialMemberList: Equatable, Sendable {
         self = .complete(members)
     }
 
-    /// Reads how many found the cluster.
+    /// Parses the cluster size that the discovery service stores.
     package static func size(_ text: String) throws(RegistryError) -> Int {
         guard let size = Int(text), size > 0 else { throw .badSize(text) }
         return size
@@ -105,7 +103,7 @@ package enum InitialMemberList: Equatable, Sendable {
 }
 
 extension Configuration {
-    /// What this member registers: its id, and name and URLs.
+    /// The ID, and the "name=url" list, that this member registers.
     package var ownRegistration: (id: String, text: String) {
         let id = ClusterIdentity.memberID(
             peerURLs: initialAdvertisePeerURLs, token: initialClusterToken)

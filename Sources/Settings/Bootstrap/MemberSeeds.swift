@@ -1,24 +1,23 @@
-// MemberSeeds.swift: where a member looks for the others: a DNS name of all, an SRV name, or a list of hosts.
-// Belongs here: the setting, and the places that it stands for. Never here: asking there (AutomaticJoin.swift).
-// DNS says where somebody may be, never who belongs to a cluster, nor how many do.
+// MemberSeeds.swift: where a member looks for its peers: one DNS name for all, an SRV name, or a list of hosts.
+// Belongs here: parsing the setting and resolving it to addresses. Never here: contacting them (AutomaticJoin.swift).
+// DNS only gives candidate addresses; it never determines the membership or the size of a cluster.
 
 package import Etcd
 
-/// What `--martlet-members` names.
+/// The parsed value of `--martlet-members`.
 package struct MemberSeeds: Equatable, Sendable {
-    /// One part of the setting.
     private enum Part: Equatable, Sendable {
-        /// A host, which may have several addresses; what is not given is as in this member's own peer URL.
+        /// A host, which may have several addresses; a nil port or scheme defaults to that of this member's peer URL.
         case host(String, port: Int?, scheme: EndpointURL.Scheme?)
-        /// The name of SRV records.
+        /// An SRV name.
         case service(String)
     }
 
-    /// Somebody to ask.
+    /// A possible member to contact.
     package struct Target: Hashable, Sendable, CustomStringConvertible {
-        /// How it is called: a certificate has to be for its host.
+        /// The URL with the unresolved host, for which the peer's certificate must be valid.
         package let url: EndpointURL
-        /// The address to connect to.
+        /// The IP address to connect to.
         package let address: String
 
         package var description: String {
@@ -35,7 +34,7 @@ package struct MemberSeeds: Equatable, Sendable {
         parts.compactMap { if case .host(let host, let port, _) = $0 { (host, port) } else { nil } }
     }
 
-    /// Each part as it could be typed.
+    /// Each part in the syntax of the flag.
     package var words: [String] {
         parts.map { part in
             switch part {
@@ -48,12 +47,12 @@ package struct MemberSeeds: Equatable, Sendable {
         }
     }
 
-    /// More than a cluster has members, with room for those that are gone.
+    /// More than any cluster has members, with headroom for hosts that no longer exist.
     private static let partsMax = 64
 
     init() {}
 
-    /// Reads "name", "_service._tcp.domain" or "host:port,host:port"; an empty text names nobody.
+    /// Parses "name", "_service._tcp.domain" or "host:port,host:port"; an empty text gives no seeds.
     package init(_ text: String) throws(ValueError) {
         let formatError = ValueError(expected: "a DNS name, or a list such as a:2380,b:2380")
         for word in Self.words(of: text) {
@@ -78,23 +77,23 @@ package struct MemberSeeds: Equatable, Sendable {
         }
     }
 
-    /// The parts of a list as people type it: with commas, spaces, or both.
+    /// Splits a list at commas, whitespace, or both.
     package static func words(of text: String) -> [String] {
         text.split { $0 == "," || $0.isWhitespace }.map(String.init)
     }
 
-    /// Members that are known by their URLs.
+    /// Creates seeds from known peer URLs, skipping Unix sockets.
     package init(at urls: [EndpointURL]) {
         parts = urls.filter { !$0.scheme.isUnix }.map {
             .host($0.host, port: $0.port, scheme: $0.scheme)
         }
     }
 
-    /// Every address that the names have now.
+    /// Resolves all seeds to their current addresses.
     ///
     /// - Parameters:
-    ///   - own: this member's peer URL, whose scheme and port count where none is given.
-    ///   - failures: gets what could not be looked up; others may be found all the same.
+    ///   - own: this member's peer URL, which supplies the default scheme and port.
+    ///   - failures: receives a message for each failed lookup; the other names are still resolved.
     package func resolve(
         defaultingTo own: EndpointURL?, names: any NameService, failures: inout [String]
     ) -> [Target] {
@@ -128,6 +127,5 @@ package struct MemberSeeds: Equatable, Sendable {
         return found
     }
 
-    /// etcd's port for members.
     private static let defaultPeerPort = 2380
 }

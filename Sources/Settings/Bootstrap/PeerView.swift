@@ -1,17 +1,17 @@
-// PeerView.swift: how a running member sees one that starts without data.
-// Belongs here: comparing its response with the settings. Never here: what follows (StartDecision.swift).
+// PeerView.swift: what a running peer reports about a member that starts without data.
+// Belongs here: comparing the peer's response with the settings. Never here: the decision (StartDecision.swift).
 // Source: Rules.md G17, K9, K10.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// A peer's response, read with this member's settings.
+/// A peer's bootstrap response, interpreted with this member's settings.
 struct PeerView {
     private let configuration: Configuration
     private let own: InitialMember
     private let running: BootstrapResponse?
-    /// The ids that the settings give this member as an initial member.
+    /// The cluster and member IDs that the settings give this member if it bootstraps.
     let initialIdentity: Identity
 
     /// - Parameter running: nil if no peer responded.
@@ -26,9 +26,9 @@ struct PeerView {
 
     private var joins: Bool { configuration.initialClusterState == .existing }
 
-    /// This member in the peer's table.
+    /// This member's entry in the peer's member list.
     ///
-    /// A restored cluster may have been made with another token, and then has it under another id.
+    /// The entry is also matched by URL, because a cluster restored with a different token has different member IDs.
     private var listed: WireMember? {
         running?.members.first {
             Self.matches($0, own) || (!joins && $0.id == initialIdentity.memberID)
@@ -39,17 +39,16 @@ struct PeerView {
         guard let running else { return .silent }
         if running.isRemoved { return .removed }
         if joins, mismatch(running) != nil { return .otherCluster }
-        // A member publishes its client URLs when it starts (K9).
+        // A member announces its client URLs when it starts (K9).
         guard listed?.clientURLs.isEmpty ?? true else {
             return running.isMigrating ? .migrating : .started
         }
-        // An initial member votes before it publishes anything: without its data it never comes back under its id.
+        // An initial member votes before it announces client URLs, so it must never reuse its ID without its data.
         if joins, listed?.id == initialIdentity.memberID { return .started }
         if !joins, running.clusterID != initialIdentity.clusterID { return .otherCluster }
         return running.mayBeStale ? .unconfirmed : .unstarted
     }
 
-    /// The members of the running cluster.
     var rows: [MemberRow] { running?.members.map(MemberRow.init) ?? [] }
 
     /// This member's row; only for a member that joins or rejoins.
@@ -58,12 +57,12 @@ struct PeerView {
         return MemberRow(listed)
     }
 
-    /// Its ids in the running cluster; only for a member that joins or rejoins.
+    /// This member's IDs in the running cluster; only for a member that joins or rejoins.
     var listedIdentity: Identity {
         Identity(clusterID: running?.clusterID ?? 0, memberID: listedRow.id)
     }
 
-    /// The error for a finding that forbids the start.
+    /// The error to report when `finding` forbids starting.
     var refusal: BootstrapError {
         guard let running else {
             return .noResponse(BootstrapPlan.peersToQuery(configuration).urls.map(\.description))
@@ -91,12 +90,12 @@ struct PeerView {
         return .ownURLsUnknown(own.peerURLs.map(\.description), running: running.members)
     }
 
-    /// Whether both have the same URLs; they are compared as text, no name is looked up.
+    /// Whether both have the same peer URLs, compared as text without DNS lookups.
     private static func matches(_ member: WireMember, _ given: InitialMember) -> Bool {
         Set(member.peerURLs) == Set(given.peerURLs.map(\.description))
     }
 
-    /// The members given; those without a name have the URLs that the cluster knows together.
+    /// The members of `--initial-cluster`, with nameless URLs grouped by the member in `known` that has them.
     private func initialMembers(as known: [WireMember]) -> [InitialMember] {
         var given = configuration.initialCluster.filter { !$0.name.isEmpty }
         var nameless = configuration.initialCluster.filter(\.name.isEmpty).flatMap(\.peerURLs)

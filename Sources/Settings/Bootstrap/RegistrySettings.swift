@@ -1,22 +1,22 @@
 // RegistrySettings.swift: the discovery service at which the initial members of a cluster find each other.
-// Belongs here: the settings, and what must hold between them. Never here: asking (Server/Runtime/DiscoveryRegistry…),
-// what its lists mean (InitialMemberList.swift).
+// Belongs here: the settings and their cross-checks. Never here: requests to the service (Server/Bootstrap),
+// interpreting the registrations (InitialMemberList.swift).
 // Source: etcd's --discovery (API v2) and --discovery-endpoints with --discovery-token (API v3).
 
 package import Etcd
 
-/// Where initial members register, and what a member does that comes too late.
+/// The discovery service at which initial members register, and the fallback for a member that is too late.
 package struct RegistrySettings: Equatable, Sendable {
-    /// What becomes of a start whose cluster is complete without this member.
+    /// What a member does if other members have already filled the cluster.
     package enum Fallback: String, CaseIterable, Sendable {
         case exit
-        /// etcd 3.5 became a proxy; there is none, so this ends the start as well.
+        /// etcd 3.5 becomes a proxy; Martlet has no proxy mode, so it exits.
         case proxy
-        /// A value of ours: it asks the initial members for a place.
+        /// A Martlet extension: the member asks the initial members to add it.
         case join
     }
 
-    /// The URL of a token, for API v2.
+    /// The discovery URL, which includes the token, for API v2.
     package var url: WebURL?
     package var proxy: WebURL?
     /// HOST:PORT or URLs of an etcd that serves API v3.
@@ -27,19 +27,18 @@ package struct RegistrySettings: Equatable, Sendable {
     package var certFile = ""
     package var keyFile = ""
     package var insecureSkipTLSVerify = false
-    /// Whether an endpoint without a scheme speaks plain text.
+    /// Whether an endpoint without a scheme is contacted without TLS.
     package var insecureTransport = true
     package var requestTimeout = Duration.zero
     package var user = ""
     package var password = ""
 
-    /// Whether initial members register anywhere.
     package var isOn: Bool { url != nil || !endpoints.isEmpty }
 
-    /// What etcd takes for the cluster's token: part of all ids, so initial members may write the URL differently.
+    /// The cluster token, as in etcd; all IDs derive from it, so the URL is normalized in case members spell it
+    /// differently.
     var clusterToken: String { url?.description ?? token }
 
-    /// Checks what was given together.
     func check() throws(ConfigurationError) {
         guard !endpoints.isEmpty else { return }
         guard !token.isEmpty else {
@@ -51,19 +50,19 @@ package struct RegistrySettings: Equatable, Sendable {
     }
 }
 
-/// A URL of a web server, with a path.
+/// An HTTP or HTTPS URL with an optional path.
 package struct WebURL: Equatable, Sendable, CustomStringConvertible {
     package let isSecure: Bool
     package let host: String
     package let port: Int
-    /// Without a final slash; empty for the top.
+    /// The path without a trailing slash; empty for the root.
     package let path: String
 
     package var description: String {
         "\(isSecure ? "https" : "http")://\(host.lowercased()):\(port)\(path)"
     }
 
-    /// Reads http://HOST[:PORT][/PATH], or the same with https.
+    /// Parses http://HOST[:PORT][/PATH], or the same with https.
     package init(_ text: String) throws(ValueError) {
         let formatError = ValueError(expected: "a URL such as https://host/path")
         let (scheme, rest) = text.splitOnce(at: "://")

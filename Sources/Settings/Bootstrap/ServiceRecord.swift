@@ -1,24 +1,23 @@
-// ServiceRecord.swift: one SRV record, and how it is read from a name server's answer.
-// Belongs here: the bytes of an answer, which anybody on the way may have written. Never here: asking
-// (SystemResolver.swift).
+// ServiceRecord.swift: an SRV record, and how it is parsed from a DNS response.
+// Belongs here: parsing the response, which is untrusted input. Never here: DNS queries (SystemResolver.swift).
 // Source: RFC 2782.
 
 internal import CResolver
 
-/// Where a service runs.
+/// A DNS SRV record.
 package struct ServiceRecord: Equatable, Sendable {
-    /// Lower ones come first.
+    /// Lower values are preferred.
     let priority: UInt16
-    /// A valid name, without a final dot.
+    /// A valid domain name, without a trailing dot.
     let host: String
     let port: UInt16
 
-    /// More than a cluster has members, with room for aliases and signatures among them.
+    /// More than any cluster has members, with headroom for CNAME and signature records.
     private static let recordsMax: Int32 = 256
 
-    /// Reads the SRV records of an answer, by priority, host and port.
+    /// Parses the SRV records of a DNS response, sorted by priority, host and port.
     ///
-    /// - Throws: `malformed` for bytes that are no whole answer, `notFound` for an answer without such records.
+    /// - Throws: `malformed` for a truncated or invalid response, `notFound` for one without SRV records.
     package static func list(_ response: [UInt8]) throws(LookupError) -> [ServiceRecord] {
         let count = martlet_dns_answer_count(response, Int32(clamping: response.count))
         guard (0...recordsMax).contains(count) else { throw .malformed }
@@ -39,7 +38,7 @@ package struct ServiceRecord: Equatable, Sendable {
         self.port = port
     }
 
-    /// One record of an answer; nil if it names no host.
+    /// Parses the record at `index`; nil if it names no host.
     private init?(_ response: [UInt8], _ index: Int32) throws(LookupError) {
         var priority: UInt16 = 0
         var port: UInt16 = 0
@@ -48,7 +47,7 @@ package struct ServiceRecord: Equatable, Sendable {
             response, Int32(clamping: response.count), index, &priority, &port, &name)
         guard result >= 0 else { throw .malformed }
         let host = String(decoding: name.prefix { $0 != 0 }, as: UTF8.self)
-        // A lone dot says that the service is not to be had.
+        // A target of "." means that the service is not available.
         guard result > 0, host != "." else { return nil }
         guard DomainName.isValid(host) else { throw .malformed }
         self.init(priority: priority, host: host, port: port)

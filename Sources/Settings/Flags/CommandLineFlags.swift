@@ -1,12 +1,12 @@
-// CommandLineFlags.swift: the words of the command line as flags, in Go's notation. Belongs here:
-// -f v, --f v, -f=v, --f=v, booleans without value. Never here: what a value means (Flag.swift).
+// CommandLineFlags.swift: splits the command line into flags, with Go's syntax.
+// Belongs here: -f v, --f v, -f=v, --f=v, booleans without a value. Never here: parsing values (Flag.swift).
 // Source: the documentation of Go's flag package.
 
 internal import Etcd
 
-/// What a command line asks for, before any value is read.
+/// The flags of a command line, with their values still unparsed.
 struct CommandLineFlags: Equatable {
-    /// A flag as it was spelt and its text.
+    /// A flag's name as it was typed, and its value.
     struct Item: Equatable {
         let name: String
         let text: String
@@ -15,12 +15,12 @@ struct CommandLineFlags: Equatable {
     private(set) var items: [Item] = []
     private(set) var wantsHelp = false
 
-    /// The commands of etcd's binary that run no member.
+    /// Subcommands of etcd's binary that run a proxy instead of a member.
     private static let proxies = ["gateway", "grpc-proxy"]
 
-    /// Splits the words after the program's name.
+    /// Splits the arguments, which exclude the program name.
     ///
-    /// - Parameter find: the flag of a name.
+    /// - Parameter find: looks up a flag by name.
     init(
         _ arguments: [String], named find: (String) -> Flag? = FlagTable.flag(named:)
     ) throws(ConfigurationError) {
@@ -29,10 +29,10 @@ struct CommandLineFlags: Equatable {
         }
         var rest = arguments[...]
         while let word = rest.popFirst() {
-            // As in Go it ends the flags, and etcd takes no other words.
+            // As in Go, "--" ends the flags; etcd accepts no arguments after it.
             if word == "--", rest.isEmpty { break }
             guard word.hasPrefix("-"), word != "-", word != "--" else {
-                // It may be the value of the flag before it, or the rest of that value.
+                // The stray argument may be part of the previous flag's value, which may be secret.
                 let before = items.last.flatMap { find($0.name) }
                 let isSecret = word.contains("://") || before.map { $0.shown(word) != word } == true
                 throw .strayArgument(text: isSecret ? Flag.redacted : word)
@@ -57,6 +57,6 @@ struct CommandLineFlags: Equatable {
         }
     }
 
-    /// The last text given for a flag.
+    /// The last value given for a flag.
     func text(of name: String) -> String? { items.last { $0.name == name }?.text }
 }

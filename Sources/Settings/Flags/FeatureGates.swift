@@ -1,11 +1,9 @@
-// FeatureGates.swift: the switches of --feature-gates, as etcd 3.6 and later take them.
-// Belongs here: their names, defaults and grammar. Never here: what a gate switches.
+// FeatureGates.swift: the gates of --feature-gates, as etcd 3.6 and later accept them.
+// Belongs here: their names, defaults and syntax. Never here: the behavior that a gate controls.
 
 internal import Etcd
 
-/// The gates that are on.
 package struct FeatureGates: Equatable, Sendable {
-    /// A gate by etcd's name.
     enum Gate: String, Sendable, CaseIterable {
         case stopGRPCServiceOnDefrag = "StopGRPCServiceOnDefrag"
         case initialCorruptCheck = "InitialCorruptCheck"
@@ -17,9 +15,7 @@ package struct FeatureGates: Equatable, Sendable {
         case fastLeaseKeepAlive = "FastLeaseKeepAlive"
         case priorityRequest = "PriorityRequest"
 
-        /// Whether the gate is on when nothing is said.
-        ///
-        /// Lease checkpoints are always on in Martlet; the gate tells what was asked for.
+        /// The gate's default; in Martlet, lease checkpoints stay on even if their gates are turned off.
         var isOnByDefault: Bool {
             switch self {
             case .txnModeWriteWithSharedBuffer, .fastLeaseKeepAlive, .leaseCheckpoint,
@@ -34,14 +30,11 @@ package struct FeatureGates: Equatable, Sendable {
 
     private var changed: [Gate: Bool] = [:]
 
-    /// Whether a gate is on.
     func isOn(_ gate: Gate) -> Bool { changed[gate] ?? gate.isOnByDefault }
 
-    /// Sets one gate.
     mutating func set(_ gate: Gate, to isOn: Bool) { changed[gate] = isOn }
 
-    /// Takes over "Name=true,Other=false"; AllAlpha and AllBeta are read and stand for nothing
-    /// here.
+    /// Applies "Name=true,Other=false"; AllAlpha and AllBeta are accepted but have no effect.
     mutating func apply(_ text: String) throws(ValueError) {
         for item in text.split(separator: ",") {
             let (name, value) = String(item.drop { $0 == " " }).splitOnce(at: "=")

@@ -5,16 +5,15 @@
 internal import Etcd
 
 extension Flag {
-    /// What is shown instead of a secret.
     package static let redacted = "[redacted]"
 
-    /// Kinds of values, by their placeholder, that have no room for a secret.
+    /// The placeholders of value types that cannot contain a secret.
     private static let publicKinds: Set<String> = [
         "", "number", "bytes", "word", "version", "domain", "path", "address", "members", "hosts",
         FlagValue.durationPlaceholder, FlagValue.urlsPlaceholder,
     ]
 
-    /// Flags of other kinds whose values are public.
+    /// Flags with other value types whose values are public.
     private static let publicNames: Set<String> = [
         "name", "cors", "host-whitelist", "cipher-suites", "feature-gates", "logger", "log-outputs",
         "log-rotation-config-json", "auto-compaction-retention", "discovery-srv-name",
@@ -28,15 +27,15 @@ extension Flag {
             || name.hasSuffix("-file") || name.hasSuffix("-dir")
     }
 
-    /// A value of this flag as it may be shown.
+    /// The value if it is safe to show, otherwise `redacted`.
     ///
-    /// A public flag can still be given a URL with a password or a query, or a key instead of the path of its file.
+    /// Even a public flag may be given a URL with a password or a query, or a private key instead of a file path.
     func shown(_ text: String) -> String {
         let mayHoldSecret = text.contains { "@?\n".contains($0) }
         return text.isEmpty || isPublic && !mayHoldSecret ? text : Self.redacted
     }
 
-    /// A message of this flag's parser, without the items of a secret value that it quotes.
+    /// Redacts quoted parts of a secret value in a message from this flag's parser.
     func scrubbing(_ message: String, of text: String) -> String {
         guard shown(text) != text else { return message }
         return ([text[...]] + text.split(separator: ",")).reduce(message) {
@@ -44,7 +43,7 @@ extension Flag {
         }
     }
 
-    /// A command line, program name included, with every value that is not public replaced.
+    /// Redacts every non-public value in a command line that includes the program name.
     package static func redacting(_ arguments: [String]) -> [String] {
         var shown = Array(arguments.prefix(1))
         var rest = arguments.dropFirst()

@@ -1,10 +1,9 @@
-// Flag.swift: one line of the flag table: a setting's names, default, parser and standing. Belongs
-// here: the shape of the table and the parsers that flags share. Never here: the lines
-// (FlagTable*.swift).
+// Flag.swift: one entry of the flag table: a setting's names, default, parser and level of support.
+// Belongs here: the types of the table, and shared parsers. Never here: the entries (FlagTable*.swift).
 
 internal import Etcd
 
-/// One setting of etcd and what Martlet does with it.
+/// One setting, and how Martlet handles it.
 package struct Flag: Sendable {
     /// The heading under which `--help` shows a flag.
     package enum Group: String, Sendable, CaseIterable {
@@ -21,14 +20,14 @@ package struct Flag: Sendable {
         case other = "Other etcd flags"
     }
 
-    /// What a value of this flag leads to.
+    /// The degree to which Martlet supports a flag.
     package enum Support: Sendable, Equatable {
-        /// It does what it does in etcd, or what its help text says.
+        /// The flag works as in etcd, or as its help text says.
         case implemented
-        /// It is checked and then has no effect, for this reason.
+        /// The value is validated and then ignored, for the given reason.
         case withoutEffect(String)
-        /// Any value but the default ends a first start, for this reason: it would found a cluster where clients of
-        /// another one look for theirs. A member that has data keeps to its cluster, as in etcd, and warns.
+        /// A non-default value makes a first start fail for the given reason, because ignoring it would bootstrap a new
+        /// cluster where clients expect another; a member with data only warns and stays in its cluster, as in etcd.
         case refused(String)
     }
 
@@ -39,7 +38,7 @@ package struct Flag: Sendable {
     package let group: Group
     package let support: Support
     package let help: String
-    /// Names in older releases; they still work, with a warning.
+    /// Names in older etcd releases; they still work, with a warning.
     package let formerNames: [String]
     package let value: FlagValue
 
@@ -58,7 +57,7 @@ package struct Flag: Sendable {
         self.value = value
     }
 
-    /// A flag that does what its help says.
+    /// Creates an `.implemented` flag.
     init(
         _ name: String, key: String? = "", default defaultText: String, _ group: Group,
         former formerNames: [String] = [], _ value: FlagValue, _ help: String
@@ -68,19 +67,19 @@ package struct Flag: Sendable {
             help)
     }
 
-    /// The variable that sets a flag of this name.
+    /// The environment variable that sets the flag with this name.
     package static func variable(_ name: String) -> String {
         "ETCD_" + String(name.uppercased().map { $0 == "-" ? "_" : $0 })
     }
 }
 
-/// How the text of one flag is read into the configuration.
+/// The parser that stores a flag's value in the configuration.
 package struct FlagValue: Sendable {
-    /// Marks the flags whose numbers in a configuration file are nanoseconds.
+    /// Marks duration flags; in a configuration file, a bare number means nanoseconds.
     static let durationPlaceholder = "duration"
-    /// Marks the flags that an empty text in a configuration file leaves at their default.
+    /// Marks list flags; in a configuration file, an empty value means the default.
     static let listPlaceholder = "list"
-    /// Marks the flags that an empty text leaves at their default.
+    /// Marks URL flags; an empty value means the default.
     static let urlsPlaceholder = "urls"
 
     typealias Field<Value> = any (WritableKeyPath<Configuration, Value> & Sendable)
@@ -91,7 +90,6 @@ package struct FlagValue: Sendable {
 
     package var isBoolean: Bool { placeholder.isEmpty }
 
-    /// A parser of its own.
     static func custom(
         _ placeholder: String,
         _ apply: @escaping @Sendable (String, inout Configuration) throws(ValueError) -> Void
@@ -99,21 +97,19 @@ package struct FlagValue: Sendable {
         FlagValue(placeholder: placeholder, apply: apply)
     }
 
-    /// Any text, kept as it is.
     static func text(_ field: Field<String>) -> FlagValue {
         custom("text") { text, configuration in configuration[keyPath: field] = text }
     }
 
-    /// A boolean.
     static func boolean(_ field: Field<Bool>) -> FlagValue {
         custom("") { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireBoolean(text)
         }
     }
 
-    /// A whole number, of which etcd takes more than serve a purpose here: beyond a bound it counts as the bound.
+    /// A non-negative integer that is clamped to `bounds` with a warning, because etcd accepts a wider range.
     ///
-    /// - Parameter fallback: what 0 stands for, where etcd takes it for its default.
+    /// - Parameter fallback: the value to use for 0, for flags where etcd treats 0 as the default.
     static func limit<Number: FixedWidthInteger & Sendable>(
         _ field: Field<Number>, in bounds: ClosedRange<Number>, zeroMeans fallback: Number? = nil
     ) -> FlagValue {
@@ -131,7 +127,7 @@ package struct FlagValue: Sendable {
         }
     }
 
-    /// A whole number within bounds.
+    /// An integer; a value outside `bounds` is an error.
     static func integer<Number: FixedWidthInteger & Sendable>(
         _ field: Field<Number>, in bounds: ClosedRange<Number>
     ) -> FlagValue {
@@ -140,14 +136,13 @@ package struct FlagValue: Sendable {
         }
     }
 
-    /// A duration not below a floor.
     static func duration(_ field: Field<Duration>, atLeast floor: Duration = .zero) -> FlagValue {
         custom(durationPlaceholder) { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireDuration(text, atLeast: floor)
         }
     }
 
-    /// One word out of a fixed set; of another one etcd makes the default.
+    /// One of a fixed set of words; as in etcd, an unknown word selects `fallback`.
     static func choice<Choice: CaseIterable & RawRepresentable<String> & Sendable>(
         _ field: Field<Choice>, else fallback: Choice
     ) -> FlagValue {
@@ -161,7 +156,7 @@ package struct FlagValue: Sendable {
         }
     }
 
-    /// One word out of a fixed set.
+    /// One of a fixed set of words; an unknown word is an error.
     static func choice<Choice: CaseIterable & RawRepresentable<String> & Sendable>(
         _ field: Field<Choice>
     ) -> FlagValue {
@@ -177,12 +172,12 @@ package struct FlagValue: Sendable {
         }
     }
 
-    /// A list of places to listen at.
+    /// A list of URLs to listen on.
     static func bindURLs(_ field: Field<[EndpointURL]>, mayBeEmpty: Bool = false) -> FlagValue {
         urls(field, mayBeEmpty: mayBeEmpty, EndpointURL.bindList)
     }
 
-    /// A list of URLs for others to connect to.
+    /// A list of URLs that clients or peers connect to.
     static func advertisedURLs(_ field: Field<[EndpointURL]>) -> FlagValue {
         urls(field, mayBeEmpty: false, EndpointURL.advertisedList)
     }
@@ -201,7 +196,7 @@ package struct FlagValue: Sendable {
     }
 }
 
-/// Values that are checked and then dropped, for flags without effect.
+/// Parsers that validate a value and then discard it, for flags without effect.
 extension FlagValue {
     static let anyText = custom("text") { _, _ in }
     static let anyBoolean = custom("") { text, _ throws(ValueError) in
@@ -218,9 +213,8 @@ extension FlagValue {
     }
 }
 
-/// Readers of plain values.
 extension FlagValue {
-    /// Reads a boolean in any of Go's spellings.
+    /// Parses a boolean in any of Go's spellings.
     package static func boolean(_ text: String) -> Bool? {
         switch text {
         case "1", "t", "T", "true", "TRUE", "True": true
@@ -251,7 +245,7 @@ extension FlagValue {
         else {
             throw ValueError(expected: "a duration such as 100ms, 5s or 1h30m")
         }
-        // A negative one is less than any that passes, and etcd takes it.
+        // etcd accepts negative durations; they behave like zero.
         let value = text.hasPrefix("-") ? .zero : size
         guard value >= floor else {
             throw ValueError(expected: "a duration of at least \(floor)")

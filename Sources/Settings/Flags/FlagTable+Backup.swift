@@ -1,5 +1,5 @@
 // FlagTable+Backup.swift: flags of scheduled and continuous backups; etcd has none.
-// Belongs here: their lines. Never here: what follows (BackupScheduler.swift).
+// Belongs here: their table entries. Never here: taking backups (BackupScheduler.swift).
 
 internal import Etcd
 

@@ -1,6 +1,5 @@
 // FlagTable+Discovery.swift: the flags by which members find each other, besides --initial-cluster.
-// Belongs here: names, defaults, parsers, standing. Never here: what follows from them (RegistrySettings.swift,
-// MemberSeeds.swift).
+// Belongs here: their table entries. Never here: using the values (RegistrySettings.swift, MemberSeeds.swift).
 // Source: etcd --help of 3.4.45 to 3.7.1 (names and defaults).
 
 internal import Etcd
@@ -92,7 +91,7 @@ extension FlagTable {
         ignored("keepalive-timeout", "6s"),
     ]
 
-    /// A flag whose key lies under discovery-config.
+    /// A flag whose configuration file key is in the section `discovery-config`.
     private static func discoveryFlag(
         _ name: String, _ defaultText: String, _ value: FlagValue, _ help: String
     ) -> Flag {

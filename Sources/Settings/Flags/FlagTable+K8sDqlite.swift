@@ -1,11 +1,11 @@
-// FlagTable+K8sDqlite.swift: the flags of k8s-dqlite, in whose place a member can run.
-// Belongs here: names, defaults, parsers, standing. Never here: what follows from them (Configuration+K8sDqlite.swift).
+// FlagTable+K8sDqlite.swift: the flags of k8s-dqlite, which Martlet can replace.
+// Belongs here: their table entries. Never here: mapping them to member settings (Configuration+K8sDqlite.swift).
 // Source: k8s-dqlite 1.0.4 to 1.8.1, cmd/root.go.
 
 internal import Etcd
 
 extension FlagTable {
-    /// The flag that says that the rest are k8s-dqlite's.
+    /// The flag whose presence marks a command line as k8s-dqlite's.
     package static let storageFlag = "storage-dir"
 
     private static let noProfiles =
@@ -17,7 +17,6 @@ extension FlagTable {
     private static let builtInSpaceGuard =
         "a member that runs out of disk space always rejects writes and transfers leadership"
 
-    /// All flags of k8s-dqlite.
     package static let k8sDqlite: [Flag] = k8sDqliteImplemented + ignored
 
     private static let k8sDqliteImplemented: [Flag] = [
@@ -107,7 +106,7 @@ extension FlagTable {
             "Accepted for compatibility with k8s-dqlite.")
     }
 
-    /// Reads a place to listen at in Go's words; without a host it is every address.
+    /// Parses a listen address in Go's syntax; an empty host means all interfaces.
     private static func listenURL(_ text: String) throws(ValueError) -> EndpointURL {
         let (scheme, rest) = text.splitOnce(at: "://")
         guard let rest, !rest.isEmpty, ["tcp", "unix"].contains(scheme.lowercased()) else {

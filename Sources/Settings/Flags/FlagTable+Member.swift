@@ -1,6 +1,6 @@
-// FlagTable+Member.swift: the flags that say who this member is, where it listens and how its Raft
-// group runs. Belongs here: names, defaults, parsers, standing. Source: etcd --help of 3.4.45 to
-// 3.7.1 (names and defaults).
+// FlagTable+Member.swift: the flags for a member's identity, listeners, Raft settings and cluster.
+// Belongs here: their table entries.
+// Source: etcd --help of 3.4.45 to 3.7.1 (names and defaults).
 
 internal import Etcd
 
@@ -179,9 +179,9 @@ extension FlagTable {
 }
 
 extension InitialMember {
-    /// Reads "name=url,name=url"; a name that repeats has several URLs.
+    /// Parses "name=url,name=url"; a repeated name gives that member several URLs.
     ///
-    /// Each URL without a name is a member of its own: so etcdctl prints those that have not started.
+    /// Each URL without a name is a separate member, because etcdctl prints unstarted members that way.
     static func list(_ text: String) throws(ValueError) -> [InitialMember] {
         var members: [InitialMember] = []
         for item in text.split(separator: ",") {

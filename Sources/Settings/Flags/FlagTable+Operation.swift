@@ -1,15 +1,13 @@
-// FlagTable+Operation.swift: the flags of limits, compaction, the served protocols, logs and checks
-// of the data. Belongs here: names, defaults, parsers, standing. Source: etcd --help of 3.4.45 to
-// 3.7.1 (names and defaults).
+// FlagTable+Operation.swift: the flags for limits, compaction, protocols, logging and integrity checks.
+// Belongs here: their table entries.
+// Source: etcd --help of 3.4.45 to 3.7.1 (names and defaults).
 
 internal import Etcd
 internal import Member
 
 extension FlagTable {
-    /// The limit of the database when none is given.
-    ///
-    /// etcd's 2 GiB surprise small products (its issue threads tell); nothing here grows with the
-    /// limit itself.
+    /// Higher than etcd's 2 GiB, which even small deployments hit unexpectedly; a higher quota costs nothing until
+    /// used.
     static let defaultQuotaBytes: Int64 = 8 << 30
     private static let defaultCompactionBatch = 1000
     private static let defaultProgressInterval = Duration.seconds(600)
@@ -186,7 +184,7 @@ extension FlagTable {
                 #"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
             .logging,
             .custom("json") { text, configuration throws(ValueError) in
-                // Read by etcd, too, only where it counts: the line above this one says whether it does.
+                // As in etcd, the value is parsed only if --enable-log-rotation, which is applied first, is on.
                 guard configuration.enableLogRotation else { return }
                 let (rotation, ineffective) = try Rotation.reading(json: text)
                 configuration.logRotation = rotation
@@ -259,7 +257,7 @@ extension FlagTable {
         ignored("distributed-tracing-service-name", "etcd", noTracing, .anyText),
     ]
 
-    /// A flag that became a feature gate in etcd 3.6; at its default it leaves the gate alone.
+    /// A flag that became a feature gate in etcd 3.6; its default value leaves the gate unchanged.
     private static func gate(
         _ name: String, _ gate: FeatureGates.Gate, _ reason: String,
         default defaultText: String = "false"
@@ -273,7 +271,7 @@ extension FlagTable {
             }, "Deprecated form of the feature gate \(gate.rawValue).")
     }
 
-    /// A flag without effect that was experimental once.
+    /// A flag without effect that also has a deprecated name with the prefix "experimental-".
     private static func ignored(
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
@@ -289,7 +287,7 @@ extension LogOutput {
         for word in text.split(separator: ",") {
             let output: LogOutput =
                 switch word {
-                // Under systemd the journal takes what goes there.
+                // Under systemd, stderr goes to the journal.
                 case "default", "stderr", "systemd/journal": .standardError
                 case "stdout": .standardOutput
                 default: .file(path: String(word))

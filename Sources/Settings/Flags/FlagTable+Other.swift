@@ -1,6 +1,5 @@
-// FlagTable+Other.swift: flags of etcd that mean something Martlet does not have: its storage
-// engine, the v2 API, the old proxy. Belongs here: their names, so that manifests keep working or
-// fail with a reason.
+// FlagTable+Other.swift: etcd flags for features that Martlet lacks: bbolt tuning, v2 emulation and the old proxy.
+// Belongs here: their table entries, so that existing manifests keep working or fail with a reason.
 
 internal import Etcd
 
@@ -44,7 +43,7 @@ extension FlagTable {
             "Accepted for compatibility with etcd.")
     }
 
-    /// A flag of which any value but the default ends a first start.
+    /// A flag for which any non-default value makes a first start fail.
     private static func refused(
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {

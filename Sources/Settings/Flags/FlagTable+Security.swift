@@ -1,6 +1,6 @@
-// FlagTable+Security.swift: the flags of TLS, auth and those that switch safety off. Belongs here:
-// names, defaults, parsers, standing. What narrows access ends the start where it could not, and is never ignored
-// where etcd would heed it (Configuration+Checks.swift).
+// FlagTable+Security.swift: the flags for TLS and authentication, and the unsafe flags.
+// Belongs here: their table entries. A flag that restricts access is never ignored where etcd would enforce it, and
+// fails startup if it cannot be enforced (Configuration+Checks.swift).
 
 internal import Etcd
 
@@ -63,7 +63,7 @@ extension FlagTable {
             "Validity in years of the certificates that --auto-tls and --peer-auto-tls generate."),
     ]
 
-    /// What two flags cost; ``PeerTLSSettings`` warns of it at the start.
+    /// Help text shared by two flags; ``PeerTLSSettings`` gives the same warning at startup.
     private static let impersonationWarning =
         """
         With this flag, any certificate from the peer CA can impersonate any member: use a dedicated peer \
@@ -175,7 +175,7 @@ extension FlagValue {
 }
 
 extension CipherSuite {
-    /// The suites of a list, and the names of those that are too old to be used.
+    /// Parses a comma-separated list into the supported suites and the names of obsolete ones.
     fileprivate static func list(
         _ text: String
     ) throws(ValueError) -> (good: [CipherSuite], old: [String]) {

@@ -1,8 +1,7 @@
-// FlagTable.swift: all flags of etcd 3.4 to main, joined from the files beside it, and how to find
-// one. Belongs here: look-up by name, variable and key. Never here: reading values (Flag.swift),
-// precedence (Configuration+Load.swift).
+// FlagTable.swift: all flags of Martlet and of etcd 3.4 to main, combined from FlagTable+*.swift.
+// Belongs here: lookup by name, environment variable and key. Never here: parsing values (Flag.swift), precedence
+// (Configuration+Load.swift).
 
-/// The one list of settings.
 package enum FlagTable {
     /// All flags, in the order in which they are applied and shown.
     package static let all: [Flag] =
@@ -20,12 +19,12 @@ package enum FlagTable {
         return flags
     }()
 
-    /// Images have ETCD_VERSION for the release that they hold.
+    /// Excludes `--version`, because container images set ETCD_VERSION to the release that they contain.
     private static let namesByVariable = Dictionary(
         uniqueKeysWithValues: byName.keys.filter { $0 != "version" }.map { (Flag.variable($0), $0) }
     )
 
-    /// By keys in lower case: a file may have any.
+    /// Flag names by lowercase configuration file key.
     private static let namesByKey: [String: String] = {
         var names: [String: String] = [:]
         for flag in all {
@@ -35,16 +34,15 @@ package enum FlagTable {
         return names
     }()
 
-    /// The flag of a name, also of a former one.
+    /// Looks up a flag by its current or deprecated name.
     package static func flag(named name: String) -> Flag? { byName[name] }
 
-    /// The flag's name that a variable stands for.
     static func name(forVariable variable: String) -> String? { namesByVariable[variable] }
 
-    /// The flag's name that a key of a configuration file stands for, in whatever case it is written.
+    /// The flag name for a configuration file key, ignoring case.
     static func name(forKey key: String) -> String? { namesByKey[key.lowercased()] }
 
-    /// The known name nearest to a misspelt one, if any is near.
+    /// The closest known name to a misspelled one; nil if none is close.
     static func suggestion(for name: String) -> String? {
         let candidates = all.map { (name: $0.name, distance: editDistance($0.name, name)) }
         guard let nearest = candidates.min(by: { $0.distance < $1.distance }),
@@ -53,7 +51,7 @@ package enum FlagTable {
         return nearest.name
     }
 
-    /// Levenshtein's distance in bytes; names are short, so the plain table is enough.
+    /// The Levenshtein distance over the first 64 bytes; names are short, so quadratic time is fine.
     static func editDistance(_ left: String, _ right: String) -> Int {
         let target = Array(right.utf8.prefix(64))
         var row = Array(0...target.count)

@@ -1,15 +1,14 @@
 // GoDuration.swift: durations in the notation of etcd's flags: "100ms", "1h30m", "0".
-// Belongs here: text to Duration. Never here: what a flag allows (FlagTable.swift).
+// Belongs here: parsing text to a Duration. Never here: the range that a flag allows (FlagTable.swift).
 // Source: the documentation of Go's time.ParseDuration.
 
-/// Durations as Go writes them.
 package enum GoDuration {
     private static let nanosecondsPerUnit: [(name: String, nanoseconds: Double)] = [
         ("ns", 1), ("us", 1e3), ("µs", 1e3), ("μs", 1e3), ("ms", 1e6),
         ("s", 1e9), ("m", 60e9), ("h", 3600e9),
     ]
 
-    /// Reads a non-negative duration; nil when the text is none, or is longer than 292 years.
+    /// Parses a non-negative duration; nil if the text is invalid or exceeds Int64 nanoseconds (292 years).
     package static func parse(_ text: String) -> Duration? {
         guard text != "0" else { return .zero }
         guard !text.isEmpty else { return nil }
@@ -39,7 +38,7 @@ package enum GoDuration {
 }
 
 extension Duration {
-    /// The whole nanoseconds, cut to what 64 bits hold.
+    /// Whole nanoseconds, clamped to the range of Int64.
     package var nanosecondsClamped: Int64 {
         let (seconds, attoseconds) = components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -48,6 +47,5 @@ extension Duration {
         return overflowed ? (seconds < 0 ? .min : .max) : sum
     }
 
-    /// The whole milliseconds, cut to what 64 bits hold.
     var millisecondsClamped: Int64 { nanosecondsClamped / 1_000_000 }
 }

@@ -1,13 +1,12 @@
-// GoInteger.swift: whole numbers in the notation of etcd's flags: "10000", "10_000", "0x2710".
-// Belongs here: text to number. Never here: what a flag allows (FlagTable.swift).
-// Source: the documentation of Go's strconv.ParseInt with base 0, but for one thing: a zero in front makes no octal
-// number, for whoever writes one there means the decimal.
+// GoInteger.swift: integers in the notation of etcd's flags: "10000", "10_000", "0x2710".
+// Belongs here: parsing text to a number. Never here: the range that a flag allows (FlagTable.swift).
+// Source: the documentation of Go's strconv.ParseInt with base 0, except that a leading zero does not mean octal,
+// because users who write one intend a decimal number.
 
-/// Whole numbers as Go writes them.
 enum GoInteger {
     private static let radixes = ["0x": 16, "0o": 8, "0b": 2]
 
-    /// Reads a number; nil when the text is none, or does not fit.
+    /// Parses an integer; nil if the text is invalid or the value overflows.
     static func parse<Number: FixedWidthInteger>(
         _ text: String, as type: Number.Type = Number.self
     ) -> Number? {

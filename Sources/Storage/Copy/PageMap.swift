@@ -1,9 +1,8 @@
-// PageMap.swift: which pages of a database belong to certain tables or are free, and so may be used for other content.
-// Belongs here: SQLite's pointer map, and numbering the usable pages. Never here: what goes into them
-// (PlainLogTree.swift).
+// PageMap.swift: finds the pages that a copy can reuse, because they are free or belong to tables that it replaces.
+// Belongs here: SQLite's pointer map, and numbering the reusable pages. Never here: their content (PlainLogTree.swift).
 // Source: sqlite.org/fileformat2.html, 1.4 (the lock-byte page) and 1.8 (pointer map pages).
 
-/// What the pointer map records of a page.
+/// A page's entry in SQLite's pointer map.
 struct PagePointer {
     static let bytes = 5
 
@@ -12,13 +11,13 @@ struct PagePointer {
     }
 
     let kind: Kind
-    /// The page that points to it; 0 for a root or a free page.
+    /// The page that points to this page; 0 for a root or a free page.
     let parent: UInt32
 }
 
-/// The slots for new pages: first the pages of the replaced tables and the free ones, then those behind the end.
+/// Numbers the pages available for new content ("slots"): replaced and free pages first, then pages past the end.
 struct PageMap {
-    /// A pointer map page and the pages that it describes.
+    /// The size of a group: one pointer map page plus the pages that it describes.
     static let groupPages = UInt32(PageLimits.pageBytes / PagePointer.bytes + 1)
     /// The page at 1 GiB, which SQLite never uses.
     static let lockPage = UInt32((1 << 30) / PageLimits.pageBytes + 1)
@@ -29,24 +28,24 @@ struct PageMap {
 
     private let pageCount: UInt32
     private let replacedRoots: [UInt32]
-    /// By page number, until `slots` is complete.
+    /// `parents` and `uses` are indexed by page number, and freed once `slots` is complete.
     private var parents: [UInt32] = [0, 0]
     private var uses: [Use] = [.kept, .kept]
     private var classifiedCount: UInt32 = 0
-    /// The slots within the database, in ascending order.
+    /// The page numbers of the slots within the existing database, in ascending order.
     private(set) var slots: [UInt32] = []
 
-    /// - Parameter replacedRoots: the root pages of the tables whose other pages become slots.
+    /// - Parameter replacedRoots: the root pages of the replaced tables, whose non-root pages become slots.
     init(pageCount: UInt32, replacedRoots: [UInt32]) {
         (self.pageCount, self.replacedRoots) = (pageCount, replacedRoots)
     }
 
     static func isPointerMap(_ page: UInt32) -> Bool { page >= 2 && (page - 2) % groupPages == 0 }
 
-    /// The pointer map page that `add` takes next; nil after the last.
+    /// The pointer map page to pass to `add` next; nil after the last.
     var nextPointerMap: UInt32? { uses.count <= pageCount ? UInt32(uses.count) : nil }
 
-    /// Takes the next page of the pointer map.
+    /// Records the entries of the page `nextPointerMap`.
     mutating func add(_ bytes: UnsafeRawPointer) {
         parents.append(0)
         uses.append(.kept)
@@ -62,7 +61,7 @@ struct PageMap {
         }
     }
 
-    /// Finds the tables of up to `limit` more pages; returns whether `slots` is complete.
+    /// Determines the owning table of up to `limit` more pages; returns whether `slots` is complete.
     mutating func classify(limit: UInt32) throws(StorageError) -> Bool {
         let end = min(pageCount, classifiedCount + limit)
         var path: [UInt32] = []
@@ -96,7 +95,7 @@ struct PageMap {
         return page
     }
 
-    /// How many of the first pages hold no content.
+    /// The number of pointer map and lock-byte pages up to and including `page`.
     private static func reserved(through page: UInt32) -> UInt32 {
         (page < 2 ? 0 : (page - 2) / groupPages + 1) + (page >= lockPage ? 1 : 0)
     }

@@ -1,19 +1,19 @@
-// PlainDatabase.swift: a state with encoded values as an SQLite file with plain ones, streamed without a second copy.
+// PlainDatabase.swift: streams a state with encoded values as an SQLite file with plain ones, without a temporary copy.
 // Belongs here: which pages are copied and which are replaced. Never here: pinning the state (SnapshotReader.swift).
 // Source: sqlite.org/fileformat2.html, 1.3 (header), 1.5 (freelist) and 1.8 (pointer map). Every page of the other
-// tables keeps its number. A new tree for `log` takes the pages of the old one, of the bases and of the freelist.
+// tables keeps its number. A new tree for `log` reuses the pages of the old tree, the base tables and the freelist.
 
-/// The pages of that file, in order; confined to one thread at a time.
+/// Generates the pages of the plain SQLite file in order; confined to one thread at a time.
 final class PlainDatabase {
     /// Copies a page of the stored state.
     typealias Source = (_ page: UInt32, _ output: UnsafeMutableRawPointer) throws(StorageError) ->
         Void
 
-    /// What one step of measuring does at most: a few milliseconds.
+    /// Limits that keep one call of `measure` to a few milliseconds.
     private static let pageLoadsPerStep = 64
     private static let rowsPerStep = 5000
     private static let classifiedPerStep: UInt32 = 1 << 17
-    /// Free pages that one page of the freelist lists.
+    /// The number of free pages that one freelist trunk page lists.
     private static let freePagesPerTrunk = 1000
 
     private let connection: Connection
@@ -24,11 +24,11 @@ final class PlainDatabase {
     private let tree: PlainLogTree
     private var isTreeMeasured = false
     private var map: PageMap
-    /// The pages of the file; nil until they are measured.
+    /// The number of pages in the output; nil until `measure` has finished.
     private(set) var pageCount: UInt32?
     private var nextPage: UInt32 = 1
     private var nextSlot = 0
-    /// A pointer map page and the pages after it, held back until it has all their entries.
+    /// A pointer map page and the pages after it, buffered until all their entries in the map are filled in.
     private var group: [UInt8] = []
 
     /// - Parameter connection: has an open transaction on the state that `source` copies.
@@ -47,7 +47,7 @@ final class PlainDatabase {
         map = PageMap(pageCount: pageCount, replacedRoots: emptiedRoots + [logRoot])
     }
 
-    /// Does a bounded part of the measuring, until `pageCount` is known.
+    /// Does a bounded step of computing the output's size; call it until `pageCount` is non-nil.
     func measure() throws(StorageError) {
         guard isTreeMeasured else {
             let loadsEnd = connection.pageLoads + Self.pageLoadsPerStep
@@ -72,7 +72,7 @@ final class PlainDatabase {
         pageCount = max(storedCount, tree.slotCount > 0 ? map.page(ofSlot: tree.slotCount - 1) : 0)
     }
 
-    /// Makes up to `limit` pages, and appends those that are complete; returns how many it made, 0 at the end.
+    /// Generates up to `limit` pages and appends completed groups; returns the number generated, 0 at the end.
     func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
         guard let pageCount else { preconditionFailure("a copy was read before it was measured") }
         var count = 0
@@ -113,7 +113,7 @@ final class PlainDatabase {
         return bytes
     }
 
-    /// The page of a slot that the tree does not need.
+    /// Builds the freelist page for a slot that the new tree does not need.
     private func freePage(at slot: Int) -> BuiltPage {
         var bytes = Self.zeros
         if (slot - tree.slotCount) % (Self.freePagesPerTrunk + 1) == 0 {

@@ -1,4 +1,4 @@
-// PlainLogTree.swift: the pages of table `log` with plain values, made one after the other from the stored rows.
+// PlainLogTree.swift: builds the b-tree pages of table `log` with plain values, one at a time, from the stored rows.
 // Belongs here: the shape of the tree. Never here: the other pages of the file (PlainDatabase.swift).
 // The rows are read twice: their sizes first, which fixes the slot of every page, and then their content. A leaf
 // follows the overflow pages of its rows, and the interior pages come last, level by level.
@@ -11,40 +11,39 @@ struct BuiltPage {
     let pointer: PagePointer
 }
 
-/// Builds the tree from a state that does not change; no statement is under way between two calls.
+/// Builds the tree from an immutable state; no statement is active between calls.
 final class PlainLogTree {
-    /// A page of the tree.
     private struct Node {
         var slot: Int
         var lastRevision: Int64
     }
 
-    /// Children of an interior page: a cell takes up to 15 bytes.
+    /// The maximum children of an interior page, given that a cell takes up to 15 bytes.
     private static let childrenMax = 256
 
     private let root: UInt32
     private let sizes: Statement
     private let rows: Statement
     private let decoder: ValueDecoder
-    /// The leaves first; the last level has the root alone.
+    /// The pages of each level, leaves first; the last level holds only the root.
     private var levels: [[Node]] = [[]]
     /// The first row that the current pass has not read.
     private var nextRevision: Int64 = 0
-    /// Of the leaf that is being measured.
+    /// Bytes used so far in the leaf that is being measured.
     private var leafBytes = 0
-    /// The slots that the tree takes, once it is measured.
+    /// The number of `PageMap` slots that the tree needs; final once it is measured.
     private(set) var slotCount = 0
-    /// Whether any value is encoded; otherwise the stored tree will do.
+    /// Whether any value is encoded; if not, the stored tree can be copied unchanged.
     private(set) var hasEncodedValues = false
 
     private var leaf = TablePage()
     private var leafIndex = 0
-    /// The slots of all pages made so far.
+    /// The number of leaf and overflow pages built so far, which is also the next slot.
     private var builtCount = 0
     private var builtPages = Deque<BuiltPage>()
     private var nextInterior = (level: 1, index: 0)
 
-    /// - Parameter root: the page number of the table's root, which stays.
+    /// - Parameter root: the page number of the table's root, which the new tree keeps.
     init(connection: Connection, root: UInt32) {
         self.root = root
         let (numbers, range) = (
@@ -58,7 +57,7 @@ final class PlainLogTree {
 
     // MARK: measuring
 
-    /// Measures more rows, as long as `mayContinue`; returns whether all are done.
+    /// Measures rows while `mayContinue` returns true; returns whether all rows are measured.
     func measure(while mayContinue: () -> Bool) throws(StorageError) -> Bool {
         defer { sizes.reset() }
         sizes.bind(1, nextRevision)
@@ -96,11 +95,11 @@ final class PlainLogTree {
                 })
             slotCount += count
         }
-        // The root was counted last, and has its own page.
+        // The root was counted last, but needs no slot because it keeps its page.
         slotCount -= 1
     }
 
-    /// Children are shared out evenly, so that every interior page has at least two.
+    /// Distributes children evenly, so that every interior page has at least two.
     private static func children(of index: Int, among count: Int, below: Int) -> Range<Int> {
         index * below / count..<(index + 1) * below / count
     }
@@ -114,7 +113,7 @@ final class PlainLogTree {
         return PagePointer(kind: .child, parent: page(level: level + 1, index: parent, in: map))
     }
 
-    // MARK: making pages
+    // MARK: building pages
 
     /// The root page; to be called before the first `next`.
     func rootPage(in map: PageMap) throws(StorageError) -> [UInt8] {
@@ -123,7 +122,7 @@ final class PlainLogTree {
         return leaf.bytes
     }
 
-    /// The page of the next slot, of `slotCount`.
+    /// Builds the page for the next slot; call it `slotCount` times.
     func next(in map: PageMap) throws(StorageError) -> BuiltPage {
         if builtPages.isEmpty, leafIndex < levels[0].count { try addLeaf(in: map) }
         if let page = builtPages.popFirst() { return page }
@@ -147,7 +146,7 @@ final class PlainLogTree {
         return page.bytes
     }
 
-    /// Makes the next leaf, after the overflow pages of its rows: at most eight rows have any.
+    /// Queues the overflow pages of the next leaf's rows, then the leaf; at most eight rows of a leaf can overflow.
     private func addLeaf(in map: PageMap) throws(StorageError) {
         let node = levels[0][leafIndex]
         let number = page(level: 0, index: leafIndex, in: map)

@@ -1,21 +1,21 @@
 // SnapshotReader.swift: all pages of one committed state in order, for a copy of the database.
 // Belongs here: reading page by page with bounded memory. Never here: framing for clients or peers.
-// The pages as written by SQLite, whole and in order, are an SQLite database file.
+// All pages in order, exactly as SQLite wrote them, form a valid SQLite database file.
 
 internal import Synchronization
 
-/// Reads a pinned state; confined to one thread at a time, but for `isTooOld` and `revokePin`.
+/// Reads a pinned state; confined to one thread at a time, except for `isTooOld` and `revokePin`.
 ///
-/// The pin lasts as long as the object, unless it is taken back.
+/// The pin lasts as long as the object, unless it is revoked.
 public final class SnapshotReader {
     private let store: PageStore
     private let slot: UnsafeMutablePointer<ReaderSlot>
     private let buffer = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.pageBytes, alignment: 64)
     private var next: UInt32 = 1
-    /// What makes the pages if values have to be decoded, and the connection whose transaction is the pin.
+    /// If values must be decoded: the page generator, and the reader whose open transaction holds the pin.
     private let plain: (database: PlainDatabase, reader: StoreReader)?
-    /// The state it reads.
+    /// The pinned state.
     public let state: StoreState
 
     init(
@@ -33,8 +33,7 @@ public final class SnapshotReader {
         buffer.deallocate()
     }
 
-    /// Does a bounded part of finding the length of the copy; returns whether `totalBytes` is known, and `read` may be
-    /// called.
+    /// Does a bounded step of computing the copy's length; returns true once `totalBytes` and `read` may be used.
     public func measure() throws(StorageError) -> Bool {
         guard let plain, plain.database.pageCount == nil else { return true }
         try withPin { () throws(StorageError) in try plain.database.measure() }
@@ -58,19 +57,18 @@ public final class SnapshotReader {
         UInt64(plain?.database.pageCount ?? state.pageCount) << PageLimits.pageShift
     }
 
-    /// Page versions above which it has to give up its state.
+    /// The bytes of old page versions in memory above which the pin should be revoked.
     public var pinnedBytesMax: Int { store.pinnedBytesMax }
 
-    /// Whether this pin keeps more page versions in memory than `overlayBytesMax`, as
-    /// `SnapshotSource.isTooOld`.
+    /// Whether this pin keeps more than `overlayBytesMax` bytes of page versions in memory (`SnapshotSource.isTooOld`).
     public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
         store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
 
-    /// Lets the state go while its reader does something else, maybe for good; any thread.
+    /// Unpins the state from any thread, even if the reading thread is busy elsewhere or never returns.
     ///
-    /// Every `read` from then on throws.
-    /// - Returns: whether it was pinned until now; false also while a piece is read: ask again.
+    /// Every later `read` throws.
+    /// - Returns: false if the state was already unpinned, or if a read is in progress, in which case try again.
     public func revokePin() -> Bool {
         store.revokePin(slot)
     }
@@ -85,8 +83,7 @@ public final class SnapshotReader {
     ///
     /// A copy with decoded values appends them to `output` in groups of 820, so a call may append none.
     ///
-    /// - Throws: `corruptPage` or `disk`, or `busy` once the state was taken back; the copy is
-    ///   worthless then.
+    /// - Throws: `corruptPage`, `disk`, or `busy` once the pin is revoked; the copy must then be discarded.
     public func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
         try withPin { () throws(StorageError) in
             guard let plain else { return try copy(pages: limit, into: &output) }
@@ -112,7 +109,7 @@ public final class SnapshotReader {
 }
 
 extension PageStore {
-    /// Whether a pinned state is what keeps versions in memory, and they take too much.
+    /// Whether a pinned state predates the newest checkpoint while page versions in memory exceed the limit.
     func isTooOld(_ state: StoreState, overlayBytesMax: Int) -> Bool {
         // A running checkpoint copies the file's pages for older readers, so it counts like a finished one.
         let running = readers.checkpoint.pointee.pin.load(ordering: .relaxed)
@@ -120,17 +117,17 @@ extension PageStore {
         return newest > state.index && overlayBytes > overlayBytesMax
     }
 
-    /// Pins the committed state for reading it as a whole; any thread.
+    /// Pins the committed state to read all of its pages; callable from any thread.
     ///
-    /// The cache is left alone, and buffers are held only during a call, so that a slow reader
-    /// costs no memory but that of pages changed meanwhile.
+    /// Reads bypass the cache and hold buffers only during a call, so a slow reader only costs the memory of the pages
+    /// that change meanwhile.
     /// - Throws: `recovering` before recovery is complete, `queueFull` if there are too many readers.
     public func openSnapshot() throws(StorageError) -> SnapshotReader {
         let (slot, state) = try pinForCopy()
         return SnapshotReader(store: self, slot: slot, state: state)
     }
 
-    /// The same for a copy in which every value is plain, whatever the store's format.
+    /// Like `openSnapshot`, but the copy has plain values regardless of the store's format.
     public func openPlainSnapshot() throws(StorageError) -> SnapshotReader {
         let stored = try openSnapshot()
         guard stored.state.header.format > .plain else { return stored }
@@ -158,7 +155,7 @@ extension PageStore {
         }
     }
 
-    /// Takes a slot and pins the committed state in it, outside of any epoch.
+    /// Takes a reader slot and pins the committed state in it; the slot is left outside of any epoch.
     func pinForCopy() throws(StorageError) -> (UnsafeMutablePointer<ReaderSlot>, StoreState) {
         guard let slot = withLock({ _ in readers.take() }) else {
             throw .queueFull(what: "the table of readers")
@@ -171,12 +168,11 @@ extension PageStore {
         return (slot, state)
     }
 
-    /// The opposite of `pinForCopy`.
     func unpinCopy(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         withLock { _ in readers.release(slot) }
     }
 
-    /// As `readers.enter`, for a pin that others may take back: they can't from here to `leave`.
+    /// Like `readers.enter`, but throws if the pin was revoked; it cannot be revoked again until `leave`.
     func enterPinned(_ slot: UnsafeMutablePointer<ReaderSlot>) throws(StorageError) {
         try withLock { (_) throws(StorageError) in
             guard slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle else {
@@ -186,9 +182,9 @@ extension PageStore {
         }
     }
 
-    /// Ends the pin of a slot that stays with its owner; false if there is none, or it is in use.
+    /// Unpins a slot without releasing it; returns false if it is not pinned or a read is in progress.
     ///
-    /// Who looks at pages without a pin finds newer ones, and takes them for damaged.
+    /// A read in progress must keep its pin, or it would see newer pages and report them as corrupt.
     func revokePin(_ slot: UnsafeMutablePointer<ReaderSlot>) -> Bool {
         withLock { _ in
             guard slot.pointee.epoch.load(ordering: .sequentiallyConsistent) == ReaderSlot.idle,

@@ -7,10 +7,9 @@ struct LogRecord {
     let revision: Int64
     private var header: [UInt8] = [0, 0]
     private var numbers: [UInt8] = []
-    /// The length of the whole record.
     let byteCount: Int
 
-    /// The most bytes of a record on its leaf, and the least of one that continues on overflow pages.
+    /// The maximum bytes of a record that fit on its leaf, and the minimum kept there if the record overflows.
     private static let localBytesMax = PageLimits.pageBytes - 35
     private static let localBytesMin = (PageLimits.pageBytes - 12) * 32 / 255 - 23
     static let overflowBytes = PageLimits.pageBytes - 4
@@ -44,7 +43,7 @@ struct LogRecord {
         return bytes
     }
 
-    /// How much of it is on its leaf.
+    /// The bytes of the record that are stored on its leaf.
     var localCount: Int {
         guard byteCount > Self.localBytesMax else { return byteCount }
         let count = Self.localBytesMin + (byteCount - Self.localBytesMin) % Self.overflowBytes
@@ -55,7 +54,7 @@ struct LogRecord {
         (byteCount - localCount + Self.overflowBytes - 1) / Self.overflowBytes
     }
 
-    /// What its cell has ahead of the record.
+    /// The payload length and the rowid, which precede the record in its cell.
     var cellHeader: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(varint: UInt64(byteCount))
@@ -63,13 +62,13 @@ struct LogRecord {
         return bytes
     }
 
-    /// What it takes of its leaf, with the pointer to its cell.
+    /// The bytes that the record occupies on its leaf, including the cell pointer.
     var leafBytes: Int { 2 + cellHeader.count + localCount + (byteCount > localCount ? 4 : 0) }
 }
 
 /// A b-tree page that is being filled.
 struct TablePage {
-    /// What the cells of a leaf and their pointers may take.
+    /// The space on a leaf for cells and cell pointers.
     static let leafBytesMax = PageLimits.pageBytes - 8
 
     private(set) var bytes = [UInt8](repeating: 0, count: PageLimits.pageBytes)
@@ -83,7 +82,6 @@ struct TablePage {
         writeCounts()
     }
 
-    /// An interior page with its last child.
     init(rightChild: UInt32) {
         bytes[0] = 0x05
         bytes.store(rightChild, at: 8)
@@ -91,7 +89,7 @@ struct TablePage {
         writeCounts()
     }
 
-    /// Adds the next cell, which has to fit.
+    /// Adds the next cell, which must fit.
     mutating func add(_ cell: [UInt8]) {
         contentOffset -= cell.count
         precondition(
@@ -123,7 +121,7 @@ extension [UInt8] {
         store(number, at: count - 4)
     }
 
-    /// Appends SQLite's variable-length integer: seven bits in each byte, and eight in a ninth.
+    /// Appends an SQLite varint: seven bits per byte, and eight bits in the ninth byte.
     mutating func append(varint number: UInt64) {
         let isLongest = number >> 56 != 0
         let rest = isLongest ? number >> 8 : number

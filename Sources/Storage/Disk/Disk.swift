@@ -1,12 +1,12 @@
-// Disk.swift: the seam through which Storage reaches a disk, and nothing else does.
-// Belongs here: what a file system must promise. Never here: formats (WAL/, Pages/), retries.
+// Disk.swift: the protocol through which Storage does all of its file I/O.
+// Belongs here: what a file system must guarantee. Never here: formats (WAL/, Pages/), retries.
 // Source: POSIX.1-2017 pread, pwrite, fdatasync, rename; a failed fsync is never retried.
 
 import Glibc
 
 /// A file system as Storage sees it: flat paths, positional reads and writes, explicit durability.
 ///
-/// Implementations: `PosixDisk` for real disks; tests and the simulator bring their own.
+/// `PosixDisk` implements it for real disks; tests and the simulator have their own implementations.
 /// A method may be called from any thread. Nothing written is durable before `DiskFile.sync()`
 /// (contents) and `syncDirectory` (names) have returned.
 public protocol Disk: AnyObject, Sendable {
@@ -18,57 +18,53 @@ public protocol Disk: AnyObject, Sendable {
     func exists(_ path: String) throws(DiskError) -> Bool
     /// The names in a directory, in ascending byte order, without "." and "..".
     func list(_ directory: String) throws(DiskError) -> [String]
-    /// Creates a directory with mode 0700; existing is no error.
+    /// Creates a directory with mode 0700, unless it exists.
     func createDirectory(_ path: String) throws(DiskError)
-    /// Removes a file, or an empty directory; missing is no error.
+    /// Removes a file or an empty directory, if it exists.
     func remove(_ path: String) throws(DiskError)
     /// Replaces `to` with `from`, atomically.
     func rename(_ from: String, to: String) throws(DiskError)
     /// Makes the names in a directory durable.
     func syncDirectory(_ path: String) throws(DiskError)
-    /// Bytes that unprivileged users may still allocate on the file system of `path`; the greatest number if it
-    /// does not say.
+    /// Bytes available to unprivileged users on the file system of `path`; `UInt64.max` if it does not report them.
     func freeBytes(_ path: String) throws(DiskError) -> UInt64
-    /// Takes the exclusive lock file that marks a data directory as in use; it goes with the
-    /// process.
+    /// Takes the exclusive lock that marks a data directory as in use; it is released if the process exits.
     ///
     /// - Throws: `DiskError.locked` if another process holds it.
     func lock(_ path: String) throws(DiskError) -> any DiskLock
 }
 
-/// An open file, closed when the last reference goes.
+/// An open file, which is closed when the last reference is released.
 public protocol DiskFile: AnyObject, Sendable {
-    /// The path it was opened by, for messages.
+    /// The path with which the file was opened, for error messages.
     var path: String { get }
     /// The length in bytes.
     func size() throws(DiskError) -> UInt64
     /// Reads at `offset`; returns the bytes read, fewer than asked only at the end of the file.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DiskError)
         -> Int
-    /// The same, but nil if the read is known to need the disk.
+    /// Like `read`, but returns nil if the data is known not to be in the OS page cache.
     func readUnlessSlow(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int?
-    /// The same as `read`, for one thread at a time, which has duties while it waits for the disk.
+    /// Like `read`, but may call `whileWaiting` repeatedly while it waits for the disk; one caller at a time.
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int
     /// Writes all of `bytes` at `offset`, extending the file if need be.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError)
-    /// Cuts or extends (with zeroes) the file to `size` bytes.
+    /// Truncates the file, or extends it with zeros, to `size` bytes.
     func truncate(to size: UInt64) throws(DiskError)
-    /// Gives an empty file so many zeroes without writing them; false where they had better be written.
+    /// Preallocates `size` zero bytes in an empty file; returns false if the caller should write the zeros instead.
     func allocate(_ size: UInt64) throws(DiskError) -> Bool
-    /// Says that the contents will not be read soon: memory that only mirrors the disk may go.
-    ///
-    /// A hint without effect on contents or durability.
+    /// Advises the OS to evict the file from its page cache; does not affect contents or durability.
     func dropCache()
-    /// Makes the contents durable (fdatasync). After an error the contents are unknown: stop.
+    /// Makes the contents durable (fdatasync); after an error they are unknown, so the caller must not retry.
     func sync() throws(DiskError)
 }
 
 extension DiskFile {
-    /// Always reads: for disks that cannot tell what is cached.
+    /// Always reads; the default for disks that cannot detect what is cached.
     public func readUnlessSlow(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int? { try read(into: buffer, at: offset) }
@@ -78,23 +74,23 @@ extension DiskFile {
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
 
-    /// Has them written, as is best on a disk whose syncs count.
+    /// Returns false, because syncs are cheaper in a file whose zeros were really written.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 
-    /// Does nothing: for disks without memory that mirrors them.
+    /// Does nothing; the default for disks without a page cache.
     public func dropCache() {}
 }
 
-/// Held while a data directory is in use; released when the last reference goes.
+/// Held while a data directory is in use; unlocked when the last reference is released.
 public protocol DiskLock: AnyObject, Sendable {}
 
-/// What a disk operation can end with, with the path and the system's own words.
+/// The failure of a disk operation, with the affected path.
 public enum DiskError: Error, Equatable, Sendable {
     /// No such file or directory.
     case notFound(path: String)
     /// The file system or the quota is full (ENOSPC, EDQUOT).
     case full(path: String)
-    /// The path may not be written (EACCES, EPERM).
+    /// Permission denied (EACCES, EPERM).
     case denied(path: String, operation: String)
     /// The file system is mounted read-only (EROFS).
     case readOnly(path: String)
@@ -105,37 +101,35 @@ public enum DiskError: Error, Equatable, Sendable {
 }
 
 extension DiskError {
-    /// Whether the process or the system has no file descriptor left: clients have them all, and
-    /// give them back.
+    /// Whether the process or system is out of file descriptors, which is temporary if client connections hold them.
     var isOutOfDescriptors: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return code == EMFILE || code == ENFILE
     }
 
-    /// Whether the medium did not give back, or take, what was asked for (EIO).
+    /// Whether the device failed to read or write (EIO).
     public var isMediaError: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return code == EIO
     }
 
-    /// Whether the file system does not know such a call, as some network shares know no locks.
+    /// Whether the file system does not support the call, such as locking on some network shares.
     public var isUnsupported: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return [ENOLCK, EINVAL, EOPNOTSUPP, ENOSYS].contains(code)
     }
 
-    /// Whether there is a directory where a file was to be (EISDIR).
+    /// Whether the path is a directory where a file was expected (EISDIR).
     public var isDirectoryError: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return code == EISDIR
     }
 
-    /// The error of opening a directory as a file.
     static func isDirectory(_ path: String) -> DiskError {
         .failed(path: path, operation: "open", code: EISDIR)
     }
 
-    /// Whether the same call may succeed later: there was only no room.
+    /// Whether the same call may succeed later, because only disk space or file descriptors ran out.
     public var isTransient: Bool {
         if case .full = self { return true }
         return isOutOfDescriptors

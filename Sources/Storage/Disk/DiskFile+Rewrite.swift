@@ -1,14 +1,14 @@
-// DiskFile+Rewrite.swift: makes what a file was read as durable, also where there is no space to write it again.
-// Belongs here: the proof that the disk has some bytes. Never here: which bytes matter (WAL/, Pages/).
+// DiskFile+Rewrite.swift: makes bytes that were read from a file durable, even if the disk is full.
+// Belongs here: ensuring that given bytes are on the disk. Never here: which bytes need it (WAL/, Pages/).
 
 extension DiskFile {
-    /// Writes bytes over themselves, and syncs the file.
+    /// Rewrites bytes in place and syncs the file.
     ///
-    /// If a sync had failed, the system may hold them as clean although the disk never got them. Where files are copied
-    /// on write, to write them takes space. Without any they are synced, forgotten and read again instead: what comes
-    /// back is what the disk has.
+    /// After a failed fsync, the OS may mark cached pages clean that never reached the disk. Rewriting them needs free
+    /// space on a copy-on-write file system. If there is none, the file is synced, evicted from the cache and read back
+    /// to verify what is on the disk.
     ///
-    /// - Throws: `full` if there is no space, and the disk has something else.
+    /// - Throws: `full` if there is no free space and the bytes on the disk differ.
     func rewriteAndSync(_ bytes: [UInt8], at offset: UInt64) throws(DiskError) {
         do throws(DiskError) {
             try write(bytes, at: offset)
@@ -18,7 +18,7 @@ extension DiskFile {
             dropCache()
             var found = [UInt8](repeating: 0, count: bytes.count)
             try read(into: &found, at: offset)
-            // Behind the end of a file there is nothing but zeroes.
+            // Bytes past the end of the file count as zeros.
             found += [UInt8](repeating: 0, count: bytes.count - found.count)
             guard found == bytes else { throw error }
             return

@@ -1,6 +1,6 @@
-// Monitor.swift: one mutex and the conditions that belong to it, on pthreads.
-// Belongs here: locking and waking. Never here: what is guarded; each field names its monitor.
-// Source: POSIX.1-2017 pthread_mutex_lock, pthread_cond_wait; unwaited signals cost no system call.
+// Monitor.swift: a pthread mutex and its condition variables.
+// Belongs here: locking and waking. Never here: the guarded state, whose fields each name their monitor.
+// Source: POSIX.1-2017 pthread_mutex_lock, pthread_cond_wait; a signal without waiters costs no system call.
 
 import Glibc
 
@@ -20,20 +20,18 @@ package final class Monitor: @unchecked Sendable {
         mutex.deallocate()
     }
 
-    /// Waits for the lock and takes it.
     package func lock() {
         let code = pthread_mutex_lock(mutex)
         precondition(code == 0, "pthread_mutex_lock: \(code)")
     }
 
-    /// Gives the lock back; only its holder may.
     package func unlock() {
         let code = pthread_mutex_unlock(mutex)
         precondition(code == 0, "pthread_mutex_unlock: \(code)")
     }
 }
 
-/// Something threads wait for while they hold a monitor.
+/// A condition variable for use with a `Monitor`.
 package final class MonitorCondition: @unchecked Sendable {
     // @unchecked Sendable: the condition variable guards itself; the pointer never changes.
     private let condition: UnsafeMutablePointer<pthread_cond_t>
@@ -42,7 +40,7 @@ package final class MonitorCondition: @unchecked Sendable {
         condition = .allocate(capacity: 1)
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
-        // Waits are measured by the clock that nobody sets.
+        // Timeouts use the monotonic clock, so that setting the wall clock does not affect them.
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
         let code = pthread_cond_init(condition, &attributes)
         precondition(code == 0, "pthread_cond_init: \(code)")
@@ -54,14 +52,13 @@ package final class MonitorCondition: @unchecked Sendable {
         condition.deallocate()
     }
 
-    /// Gives the monitor up until woken; the caller holds it before and after, and checks again
-    /// why.
+    /// Releases the monitor until woken and then reacquires it; the caller must recheck its condition.
     package func wait(_ monitor: Monitor) {
         let code = pthread_cond_wait(condition, monitor.mutex)
         precondition(code == 0, "pthread_cond_wait: \(code)")
     }
 
-    /// As `wait`, but not beyond a moment of the monotonic clock, which the caller has read.
+    /// Like `wait`, but returns at the latest at `end`, an absolute time on CLOCK_MONOTONIC.
     package func wait(_ monitor: Monitor, untilNanoseconds end: UInt64) {
         var time = timespec(
             tv_sec: Int(end / 1_000_000_000), tv_nsec: Int(end % 1_000_000_000))
@@ -69,7 +66,6 @@ package final class MonitorCondition: @unchecked Sendable {
         precondition(code == 0 || code == ETIMEDOUT, "pthread_cond_timedwait: \(code)")
     }
 
-    /// Wakes one waiter, if there is any.
     package func signal() {
         pthread_cond_signal(condition)
     }

@@ -1,6 +1,6 @@
 // OverlayDisk.swift: the real file system with every change kept in memory, for code that must only read.
 // Belongs here: names and bytes that were changed in memory. Never here: formats, or a write to the real disk.
-// Opening a store repairs what a crash left, which takes writes. On this disk it works on a read-only mount too.
+// Opening a store runs crash recovery, which writes. With this disk, that also works on a read-only mount.
 
 import Synchronization
 
@@ -16,7 +16,7 @@ public final class OverlayDisk: Disk {
     /// Paths that were opened, created or removed.
     private let entries = Mutex<[String: Entry]>([:])
 
-    /// Begins with no changes.
+    /// Creates an overlay with no changes.
     public init() {}
 
     private subscript(path: String) -> Entry? {
@@ -35,7 +35,7 @@ public final class OverlayDisk: Disk {
         guard alreadyExists || create else { throw .notFound(path: path) }
         if case .directory = self[path] { throw .isDirectory(path) }
         let real = alreadyExists ? try base.openForReading(path) : nil
-        // A directory opens for reading, and fails only here.
+        // Opening a directory read-only succeeds; only a read detects it.
         var first: [UInt8] = [0]
         do throws(DiskError) {
             try real?.read(into: &first, at: 0)
@@ -73,7 +73,7 @@ public final class OverlayDisk: Disk {
         if try !exists(path) { self[path] = .directory }
     }
 
-    /// Hides a name.
+    /// Marks a path as removed, in memory only.
     public func remove(_ path: String) throws(DiskError) {
         self[path] = .removed
     }
@@ -84,13 +84,14 @@ public final class OverlayDisk: Disk {
         self[from] = .removed
     }
 
-    /// Does nothing, since nothing is to be durable.
+    /// Does nothing, because changes are never durable.
     public func syncDirectory(_ path: String) throws(DiskError) {}
 
-    /// Memory is not counted.
+    /// Reports unlimited space, because changes stay in memory.
     public func freeBytes(_ path: String) throws(DiskError) -> UInt64 { .max }
 
-    /// Keeps a server out, and fails if one is running; without a lock file none is.
+    /// Takes a shared lock, which fails if a server is running and blocks one from starting; a no-op without a lock
+    /// file.
     public func lock(_ path: String) throws(DiskError) -> any DiskLock {
         try base.exists(path) ? base.lockForReading(path) : NoLock()
     }
@@ -98,11 +99,11 @@ public final class OverlayDisk: Disk {
 
 private final class NoLock: DiskLock {}
 
-/// A real file, or none, below the blocks that were written in memory.
+/// Blocks written in memory, layered over an optional real file.
 private final class OverlayFile: DiskFile {
     private struct State {
         var size: UInt64
-        /// How much of the real file shows; truncation lowers it.
+        /// The length of the real file's prefix that is still visible; truncation lowers it.
         var realSize: UInt64
         var blocks: [UInt64: [UInt8]] = [:]
     }
@@ -174,7 +175,7 @@ private final class OverlayFile: DiskFile {
 
     func sync() throws(DiskError) {}
 
-    /// Calls `body` with each block of a range: its number, the bytes in it, and where they are in the range.
+    /// Calls `body` for each block in a range with its number, the covered bytes, and their offsets within the range.
     private static func forEachBlock<Failure: Error>(
         _ range: Range<UInt64>, _ body: (UInt64, Range<Int>, Range<Int>) throws(Failure) -> Void
     ) throws(Failure) {

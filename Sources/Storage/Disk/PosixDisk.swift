@@ -1,4 +1,4 @@
-// PosixDisk.swift: the real file system behind the Disk seam.
+// PosixDisk.swift: implements `Disk` on the real file system.
 // Belongs here: system calls and what their errors mean. Never here: retries beyond EINTR, formats.
 // Source: POSIX.1-2017 pread, pwrite, fdatasync, rename; Linux flock(2), statvfs(3).
 
@@ -10,15 +10,14 @@ import Glibc
 /// Files get mode 0600, directories 0700, and no descriptor is inherited by a child process.
 public final class PosixDisk: Disk {
     private let skipsSync: Bool
-    /// Who gets the files and directories that are created; nil for the user of this process.
+    /// The owner of new files and directories; nil for the user of this process.
     public let owner: FileOwner?
 
-    /// Creates the disk; paths are those of the process.
+    /// Creates the disk; relative paths are resolved against the working directory.
     ///
     /// - Parameters:
-    ///   - skipsSync: leaves out every sync, as `--unsafe-no-fsync` asks: what a crash of the
-    ///     machine then loses may have been acknowledged.
-    ///   - owner: who gets what is created, when root works in the directory of another user.
+    ///   - skipsSync: skips file syncs, for `--unsafe-no-fsync`; a host crash may then lose acknowledged writes.
+    ///   - owner: the owner of new files, for when root works in another user's directory.
     public init(skipsSync: Bool = false, owner: FileOwner? = nil) {
         self.skipsSync = skipsSync
         self.owner = owner
@@ -31,7 +30,6 @@ public final class PosixDisk: Disk {
             path: path, flags: O_RDWR | (create ? O_CREAT : 0), skipsSync: skipsSync)
     }
 
-    /// Opens a file for reading only.
     func openForReading(_ path: String) throws(DiskError) -> any DiskFile {
         try PosixFile(path: path, flags: O_RDONLY, skipsSync: true)
     }
@@ -39,14 +37,14 @@ public final class PosixDisk: Disk {
     /// Takes a shared flock(2) on an existing lock file, without writing to it.
     func lockForReading(_ path: String) throws(DiskError) -> any DiskLock {
         let file = try PosixFile(path: path, flags: O_RDONLY, skipsSync: true)
-        // On a file system without locks no server can be running.
+        // Other errors are ignored: no server can be running on a file system without locks.
         guard flock(file.descriptor, LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw .locked(path: path)
         }
         return PosixLock(file: file)
     }
 
-    /// Whether access(2) finds it.
+    /// Checks whether the path exists with access(2).
     public func exists(_ path: String) throws(DiskError) -> Bool {
         guard access(path, F_OK) != 0 else { return true }
         guard errno == ENOENT || errno == ENOTDIR else {
@@ -99,7 +97,7 @@ public final class PosixDisk: Disk {
         throw DiskError(errno, path: from, operation: "rename")
     }
 
-    /// Swaps two names in one step; false where the file system can't.
+    /// Swaps two paths atomically; returns false on failure, such as on a file system without support.
     public func exchange(_ one: String, _ other: String) -> Bool { file_exchange(one, other) == 0 }
 
     /// Syncs a directory with fsync(2).
@@ -111,7 +109,7 @@ public final class PosixDisk: Disk {
         throw DiskError(errno, path: path, operation: "fsync")
     }
 
-    /// The blocks statvfs(3) calls available; one that has no blocks at all, as ramfs, does not count them.
+    /// The available bytes from statvfs(3); `UInt64.max` if the file system reports no blocks, as ramfs does.
     public func freeBytes(_ path: String) throws(DiskError) -> UInt64 {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else {
@@ -121,8 +119,7 @@ public final class PosixDisk: Disk {
         return UInt64(status.f_bavail) * UInt64(status.f_frsize)
     }
 
-    /// Takes an exclusive flock(2), which conflicts with one in this process too, and writes our
-    /// process number.
+    /// Takes an exclusive flock(2), which also conflicts within this process, and writes the PID to the file.
     public func lock(_ path: String) throws(DiskError) -> any DiskLock {
         owner?.createFile(path)
         let file = try PosixFile(path: path, flags: O_RDWR | O_CREAT, skipsSync: skipsSync)
@@ -130,19 +127,19 @@ public final class PosixDisk: Disk {
             guard errno != EWOULDBLOCK else { throw .locked(path: path) }
             throw DiskError(errno, path: path, operation: "flock")
         }
-        // The number is for people who wonder who holds it; the lock itself is the kernel's. So nothing comes of
-        // errors: a member on a full disk has to start without the number, to give space back.
+        // The PID is only informational, so errors are ignored: a member must be able to start on a full disk in order
+        // to reclaim space.
         let number = Array("\(getpid())\n".utf8)
         _ = ftruncate(file.descriptor, 0)
         _ = pwrite(file.descriptor, number, number.count, 0)
         return PosixLock(file: file)
     }
 
-    /// Whether what is written below one path may take space from the other; so too if it can't be told.
+    /// Whether two paths may share free space; also true if that cannot be determined.
     ///
-    /// Subvolumes of btrfs, datasets of one ZFS pool and overlayfs have device numbers of their own. What they share
-    /// is known by the free space, which is the same; the total is not, for ZFS counts what each dataset holds. Two
-    /// disks that happen to be as full pass for one.
+    /// Btrfs subvolumes, datasets of one ZFS pool and overlayfs share space but have different device numbers. They are
+    /// recognized by equal free space; their total sizes may differ, because ZFS counts each dataset's own data. Two
+    /// separate disks with the same free space are a false positive.
     public func sharesSpace(_ path: String, with other: String) -> Bool {
         var (one, two) = (stat(), stat())
         guard stat(path, &one) == 0, stat(other, &two) == 0, one.st_dev != two.st_dev else {
@@ -155,15 +152,12 @@ public final class PosixDisk: Disk {
         }
     }
 
-    /// Whether two amounts of free bytes may be of one file system, looked at twice.
-    ///
-    /// In between, the log may have taken a segment.
+    /// Whether two free-space readings may be of one file system, allowing for a WAL segment allocated in between.
     static func mayBeSameFileSystem(_ a: UInt64, _ b: UInt64) -> Bool {
         max(a, b) - min(a, b) <= UInt64(LogLimits.segmentBytes)
     }
 }
 
-/// A descriptor that is closed with its last reference.
 private final class PosixFile: DiskFile {
     let path: String
     let descriptor: Int32
@@ -216,7 +210,7 @@ private final class PosixFile: DiskFile {
             descriptor, buffer.baseAddress, UInt(buffer.count), Int64(offset))
         if count == buffer.count { return count }
         if count < 0, errno == EAGAIN { return nil }
-        // A short read, an error, or a file system that lacks the call: the plain read decides.
+        // After a short read, an error, or on a file system without support, fall back to a normal read.
         return try read(into: buffer, at: offset)
     }
 
@@ -242,7 +236,7 @@ private final class PosixFile: DiskFile {
     }
 
     func allocate(_ size: UInt64) throws(DiskError) -> Bool {
-        // Elsewhere a sync would have to note each time that space which was only reserved is in use now.
+        // On a real disk, each fsync would also have to persist metadata as preallocated extents are first written.
         guard skipsSync || file_is_in_memory(descriptor) != 0 else { return false }
         while file_allocate(descriptor, Int64(size)) != 0 {
             let error = DiskError(errno, path: path, operation: "fallocate")
@@ -254,14 +248,14 @@ private final class PosixFile: DiskFile {
     }
 
     func dropCache() {
-        // What a kernel keeps in large pieces it also writes in large pieces: a frame of 512 bytes in a
-        // segment that was read or zeroed as a whole would cost a write of up to 2 MiB.
+        // The kernel writes back large folios whole: a 512-byte frame in a segment that was read or zeroed in bulk
+        // would cost a write of up to 2 MiB.
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
     func sync() throws(DiskError) {
         guard !skipsSync else { return }
-        // Not even EINTR is tried again: what a failed fdatasync left behind is unknown.
+        // Not even EINTR is retried: the file's state after a failed fdatasync is unknown.
         guard fdatasync(descriptor) != 0 else { return }
         throw DiskError(errno, path: path, operation: "fdatasync")
     }
@@ -277,7 +271,7 @@ private final class PosixLock: DiskLock {
 }
 
 extension DiskError {
-    /// Sorts an errno into the cases that callers treat apart.
+    /// Maps an errno to the cases that callers handle separately.
     package init(_ code: Int32, path: String, operation: String) {
         switch code {
         case ENOENT: self = .notFound(path: path)

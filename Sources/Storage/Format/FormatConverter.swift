@@ -2,7 +2,7 @@
 // Belongs here: which rows are rewritten, and in which order. Never here: when a step runs (Member/Background).
 // Invariant: the changes that share a base are consecutive in the history of one key.
 
-/// Rewrites stored values inside the writer's open transaction, without changing what anybody reads.
+/// Re-encodes stored values inside the writer's open transaction, without changing their logical content.
 ///
 /// Confined to the replica loop. The position of a conversion is stored, so the next leader continues it.
 public final class FormatConverter {
@@ -20,9 +20,9 @@ public final class FormatConverter {
     private let delete: Statement
     private let insert: Statement
 
-    /// Bytes of values that one step rewrites, plus one more value: about 10 ms.
+    /// Bytes of values that one step rewrites, exceeded by at most one value: about 10 ms.
     private static let bytesPerStepMax = 2 << 20
-    /// Rows that are skipped in the time that one change takes.
+    /// The number of rows that can be scanned in the time of one key change.
     private static let rowsPerChange = 4
 
     /// Reads the format of the store that `keys` writes.
@@ -51,7 +51,7 @@ public final class FormatConverter {
         insert = connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)")
     }
 
-    /// Makes `format` that of new writes, and begins to convert the stored values.
+    /// Switches new writes to `format`, and starts converting the stored values.
     public func change(to format: StoreFormat) throws(StorageError) {
         precondition(format <= .newest, "format \(format) is unknown")
         try table.change(to: format)
@@ -68,8 +68,8 @@ public final class FormatConverter {
     /// Converts the next values; returns whether more are left.
     ///
     /// - Parameters:
-    ///   - limit: the step takes about as long as this many changes of keys.
-    ///   - pageLoadsMax: pages to read from the database file, plus those of one value.
+    ///   - limit: the step takes about as long as this many key changes.
+    ///   - pageLoadsMax: the maximum pages to read from the database file, exceeded by at most one value.
     public func step(limit: Int, pageLoadsMax: Int) throws(StorageError) -> Bool {
         guard let cursor = state.cursor else { return false }
         let isEncoding = encoder.isEnabled
@@ -110,7 +110,7 @@ public final class FormatConverter {
 
     private func encode(_ revision: Int64, previous: Int64) throws(StorageError) {
         var former = try encoder.bases.reference(of: previous)
-        // A base whose own change is compacted must not gain users: it may have left the list of stale bases.
+        // Do not reuse a base whose own version is compacted: it may already have left the list of stale bases.
         if let base = former?.base, try encoder.bases.reference(of: base)?.base != base {
             former = nil
         }
@@ -132,10 +132,10 @@ public final class FormatConverter {
 
     // MARK: stale bases
 
-    /// Frees keys from bases whose own version was compacted; returns whether more may be left.
+    /// Moves keys off bases whose own version was compacted; returns whether more may be left.
     ///
-    /// The newest version of each such key becomes a base. The old base goes at once, or with the compaction of the
-    /// older versions that still use it. The limits are those of `step`.
+    /// The newest version of each such key becomes a new base. The old base is removed at once, or when the older
+    /// versions that still use it are compacted. The limits are the same as for `step`.
     public func replaceStaleBases(limit: Int, pageLoadsMax: Int) throws(StorageError) -> Bool {
         guard encoder.isEnabled else { return false }
         let loads = connection.pageLoads
@@ -149,7 +149,7 @@ public final class FormatConverter {
         return true
     }
 
-    /// Returns the bytes that were rewritten.
+    /// Makes the key's newest version a base if it still uses `base`; returns the number of bytes rewritten.
     private func replace(_ base: Int64, of key: [UInt8]) throws(StorageError) -> Int {
         key.withUnsafeBytes { selectNewest.bind(1, copying: $0) }
         let hasRow = try selectNewest.step()

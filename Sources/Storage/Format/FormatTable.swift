@@ -1,9 +1,9 @@
-// FormatTable.swift: the rows of `meta` that record the store's format and a change of it.
+// FormatTable.swift: the rows of `meta` that record the store's format and any conversion in progress.
 // Belongs here: reading and writing them. Never here: converting values (FormatConverter.swift).
-// The row `format` is 1 or 2 in format 1, depending on whether auth is enabled, and the format plus one otherwise.
+// In format 1, the row `format` holds 1, or 2 if auth is enabled. In later formats it holds the format plus one.
 // Every release refuses a number that it does not know.
 
-/// The format of a store, and where a change of it stands.
+/// The format of a store, and the progress of a conversion.
 public struct FormatState: Equatable, Sendable {
     /// The format that a release must support to read the store.
     public var current: StoreFormat
@@ -11,16 +11,16 @@ public struct FormatState: Equatable, Sendable {
     public var target: StoreFormat
     /// Whether this is a new cluster that has yet to learn which format all its initial members support.
     public var isUndecided: Bool
-    /// The next change whose value is to be converted; nil if all have the target's encoding.
+    /// The revision of the next value to convert; nil if no conversion is in progress.
     public var cursor: PackedRevision?
 }
 
-/// Access to the format; writes belong to the caller's transaction.
+/// Reads and writes the format; writes are part of the caller's transaction.
 public struct FormatTable {
     private let connection: Connection
     private let meta: MetaTable
 
-    /// The statements on a connection.
+    /// Prepares the statements on `connection`.
     public init(connection: Connection) {
         self.connection = connection
         meta = MetaTable(connection: connection)
@@ -31,7 +31,7 @@ public struct FormatTable {
         StoreFormat(version: UInt8(clamping: (try meta.value(.formatVersion) ?? 1) - 1))
     }
 
-    /// Everything that is recorded.
+    /// Reads the format and the progress of a conversion.
     public func state() throws(StorageError) -> FormatState {
         let current = try current()
         let target = try meta.value(.formatTarget).map { StoreFormat(version: UInt8(clamping: $0)) }
@@ -41,9 +41,9 @@ public struct FormatTable {
             cursor: try meta.value(.formatCursor).map { PackedRevision(rawValue: $0) })
     }
 
-    /// Leaves the choice of the format to the leader of a new cluster, unless values are encoded already.
+    /// Lets the leader of a new cluster choose the format, unless the store already has encoded values.
     ///
-    /// A restore or an import compresses nothing: each member runs its own, and versions of LZ4 differ in their output.
+    /// A restore or an import does not compress: each member runs it separately, and LZ4 versions differ in output.
     public func beginCluster() throws(StorageError) {
         if try current() > .plain {
             guard try connection.integer("SELECT 1 FROM value_base LIMIT 1") == nil else { return }
@@ -89,7 +89,7 @@ public struct FormatTable {
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
     }
 
-    /// Makes releases that know no users refuse a store with auth; they refuse later formats anyway.
+    /// Records whether auth is on, so that releases without auth refuse the store; they refuse format 2 anyway.
     func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }

@@ -14,12 +14,12 @@ public struct StoreFormat: Hashable, Comparable, Sendable, CustomStringConvertib
     /// The newest format that this release reads and writes.
     public static let newest = encodedValues
 
-    /// A format by its number, which a later release may have assigned.
+    /// Creates a format from its number, which may be unknown to this release.
     public init(version: UInt8) {
         self.version = max(version, 1)
     }
 
-    /// The number.
+    /// The version number.
     public var description: String { "\(version)" }
 
     /// Orders by version.
@@ -27,7 +27,7 @@ public struct StoreFormat: Hashable, Comparable, Sendable, CustomStringConvertib
         left.version < right.version
     }
 
-    /// Refuses a format of a later release that was found in a file.
+    /// Throws `incompatible` if the format, which was read from `file`, is newer than this release supports.
     public func checkSupported(in file: String) throws(StorageError) {
         guard self > .newest else { return }
         throw .incompatible(

@@ -1,11 +1,10 @@
-// ClockJump.swift: a step of the clock that labels revisions, and the uncertainty that follows from it.
-// Belongs here: the record, its row in `meta`, and the margin of a time. Never here: detecting a jump
-// (RevisionClock.swift).
+// ClockJump.swift: a jump of the wall clock that labels (timestamps) revisions, and the resulting uncertainty.
+// Belongs here: the record, its row in `meta`, error margins. Never here: detecting a jump (RevisionClock.swift).
 // Source: Documentation/Undo.md, "How times are recorded".
 
 /// Two clocks, or one clock before and after a step, disagreed; it is not known which was right.
 package struct ClockJump: Equatable, Sendable {
-    /// The revision at which it was noticed.
+    /// The revision at which the jump was detected.
     package var revision: Int64
     /// What the earlier clock showed or would have shown, in seconds since 1970.
     package var from: Int64
@@ -14,14 +13,14 @@ package struct ClockJump: Equatable, Sendable {
     /// Whether the later clock was proven wrong before it labeled any revision.
     package var isRetracted = false
 
-    /// How long after a jump the later clock is in doubt at most.
+    /// The maximum time after a jump for which the later clock is distrusted.
     private static let uncertainSecondsMax: Int64 = 8 * 86_400
 
     package init(revision: Int64, from: Int64, to: Int64, isRetracted: Bool = false) {
         (self.revision, self.from, self.to, self.isRetracted) = (revision, from, to, isRetracted)
     }
 
-    /// The jump that a recorded time in a reader's future shows; nil if it is not in the future.
+    /// The jump implied by a recorded time that is ahead of the reader's clock; nil if it is not ahead.
     package init?(label: Int64, aheadOf now: Int64?) {
         guard let now, label > now + ClockReading.toleranceMilliseconds / 1000 else { return nil }
         self.init(revision: 0, from: label, to: now)
@@ -29,25 +28,24 @@ package struct ClockJump: Equatable, Sendable {
 
     var distance: Int64 { abs(to - from) }
 
-    /// Whether the labels around a time may be off by the distance.
+    /// Whether the timestamps around `second` may be wrong by up to `distance`.
     ///
-    /// The earlier clock may have been wrong from the beginning. The later one is trusted once it has run for twice
-    /// the distance, and so has passed every time that either clock could have been mistaken for.
+    /// The earlier clock may always have been wrong. The later clock is trusted once it has run for twice the distance,
+    /// because it has then passed every time that is ambiguous between the two clocks.
     package func affects(_ second: Int64) -> Bool {
         !isRetracted && second <= to + min(2 * distance, Self.uncertainSecondsMax)
     }
 
-    /// Whether it is the same jump, retracted or not.
+    /// Whether both records describe the same jump, ignoring `isRetracted`.
     package func isSame(as other: ClockJump) -> Bool {
         (revision, from, to) == (other.revision, other.from, other.to)
     }
 }
 
 extension [ClockJump] {
-    /// These, and one more if there is one.
     package func including(_ jump: ClockJump?) -> [ClockJump] { self + [jump].compactMap { $0 } }
 
-    /// The labels that the clocks may have shown at a true time.
+    /// The range of timestamps that may have been recorded at the true time `second`.
     package func labels(at second: Int64) -> ClosedRange<Int64> {
         #if SIMULATION
             if ArchiveBug.jumpsIgnored.isPlanted { return second...second }
@@ -102,7 +100,6 @@ struct ClockJumpList {
         jumps[0].from = max(0, jumps[0].to - distance)
     }
 
-    /// Forgets the jumps before a revision.
     mutating func remove(before revision: Int64) throws(StorageError) {
         guard jumps.contains(where: { $0.revision < revision }) else { return }
         jumps.removeAll { $0.revision < revision }

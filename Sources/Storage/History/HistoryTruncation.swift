@@ -2,9 +2,9 @@
 // Belongs here: undoing changes in the key tables. Never here: which revision is wanted (Offline/Archive).
 // Why: a log entry holds many revisions, so replay alone cannot stop at each of them.
 
-/// Takes a database back to a revision that it has not compacted.
+/// Rolls a database back to an uncompacted revision.
 package struct HistoryTruncation {
-    /// The TTL of a lease that was granted and ended within the entry that is cut.
+    /// The TTL for a restored lease whose own is unknown, because it was granted and revoked within one log entry.
     private static let unknownLeaseSeconds: Int64 = 60
 
     private let connection: Connection
@@ -28,9 +28,9 @@ package struct HistoryTruncation {
             "INSERT OR IGNORE INTO value_stale SELECT ?2, key FROM log WHERE rev = ?1")
     }
 
-    /// Removes all later changes, inside the caller's transaction.
+    /// Removes all changes after `revision`, inside the caller's transaction.
     ///
-    /// - Parameter leases: those of an earlier state, from which the keys that return get theirs.
+    /// - Parameter leases: the leases of an earlier state, used to recreate the leases of restored keys.
     package func run(to revision: Int64, leases: [LeaseRow]) throws(StorageError) {
         let end = PackedRevision.last(of: revision).rawValue
         while try newest.step(), newest.integer(0) > end {
@@ -55,7 +55,7 @@ package struct HistoryTruncation {
         try restore(leases)
     }
 
-    /// Removes a base unless the previous version has it too; that one's base may be stale again.
+    /// Removes a change's base unless the previous version shares it, and marks that version's base stale if needed.
     private func releaseBase(of change: Int64, previous: Int64) throws(StorageError) {
         guard let bases else { return }
         let kept = try bases.reference(of: previous)?.base

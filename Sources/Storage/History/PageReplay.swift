@@ -1,17 +1,17 @@
 // PageReplay.swift: applies log entries to a plain database file, for a restore.
 // Belongs here: patching pages in bounded memory, and the hash of the result. Never here: the archive's files
-// (Member/Archive), or a store that serves (Pages/PageStore+Apply.swift).
-// The file may start as a copy whose pages were read at different times: entries hold absolute bytes, so it is exact
-// once all entries of that period are applied. Only the caller knows from when on the hash must match.
+// (Member/Archive), applying entries to a live store (Pages/PageStore+Apply.swift).
+// The file may start as a fuzzy copy, with pages read at different times. Entries hold absolute bytes, so the file is
+// exact once all entries from that period are applied. Only the caller knows from which entry on the hash must match.
 
-/// What an entry says of the state that it leads to.
+/// The hash and the header of the state that results from applying a log entry.
 package struct EntrySummary: Equatable, Sendable {
     package let databaseHash: UInt64
     package let header: StateHeader
     /// Whether the next entry has more pages of the same batch.
     package let isContinued: Bool
 
-    /// Reads the header of an entry; nil if it has none.
+    /// Parses the header of an entry; nil if it is missing or malformed.
     package init?(_ payload: UnsafeRawBufferPointer) {
         guard let start = payload.baseAddress else { return nil }
         var reader = ByteReader(start, count: payload.count)
@@ -23,24 +23,24 @@ package struct EntrySummary: Equatable, Sendable {
 /// A database file behind a direct-mapped write-back cache; confined to its thread.
 package final class PageReplay {
     private struct Slot {
-        /// 0 for none.
+        /// The cached page's number; 0 if the slot is empty.
         var page: UInt32 = 0
         var isDirty = false
-        /// The page's part of `sum`; nil while it is left out.
+        /// The page's hash as included in `sum`; nil while the page is modified and excluded from `sum`.
         var hash: UInt64?
     }
 
     private let file: any DiskFile
     private let cache: UnsafeMutableRawPointer
     private var slots: [Slot]
-    /// The slots whose hash may be missing, each once.
+    /// The slots whose hash may be missing from `sum`, without duplicates.
     private var touched: [Int] = []
     private var isTouched: [Bool]
     private var buffer = EntryBuffer()
     private var sum: UInt64 = 0
     package private(set) var pageCount: UInt32 = 0
 
-    /// Empties a file and starts on it.
+    /// Truncates `file` to zero length.
     package init(file: any DiskFile, cachedPages: Int) throws(StorageError) {
         try onDisk { () throws(DiskError) in try file.truncate(to: 0) }
         self.file = file
@@ -65,7 +65,7 @@ package final class PageReplay {
         }
     }
 
-    /// Applies an entry; false if it is malformed, after which the file is useless.
+    /// Applies an entry; returns false if it is malformed, after which the file must be discarded.
     package func apply(_ payload: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
         guard let start = payload.baseAddress else { return false }
         var reader = ByteReader(start, count: payload.count)
@@ -82,7 +82,7 @@ package final class PageReplay {
         return body.remaining == 0
     }
 
-    /// The hash of the whole database, as entries have it.
+    /// The hash of the whole database, comparable to `EntrySummary.databaseHash`.
     package func databaseHash() -> UInt64 {
         for slot in touched {
             addHash(of: slot)
@@ -111,7 +111,7 @@ package final class PageReplay {
         try onDisk { () throws(DiskError) in try file.truncate(to: Self.offset(of: count + 1)) }
     }
 
-    /// The bytes of a page, to be changed; its hash has left the sum.
+    /// Loads a page for modification, and removes its hash from `sum`.
     private func open(_ page: UInt32, isNew: Bool = false) throws(StorageError)
         -> UnsafeMutableRawPointer
     {

@@ -1,15 +1,15 @@
-// RevisionClock.swift: decides whether the wall clock can be trusted to label revisions.
-// Belongs here: comparing it with its witnesses. Never here: reading clocks, tables (RevisionTimes.swift).
-// Source: Documentation/Undo.md, "How times are recorded". The witnesses are the process's monotonic clock, the clocks
-// of the other members, and the newest recorded time.
+// RevisionClock.swift: decides whether the wall clock can be trusted to label (timestamp) revisions.
+// Belongs here: cross-checking the wall clock. Never here: reading clocks, tables (RevisionTimes.swift).
+// Source: Documentation/Undo.md, "How times are recorded". The wall clock is checked against the process's monotonic
+// clock, the clocks of the other members, and the newest recorded time.
 
 /// The clocks of a member at one moment, in milliseconds.
 package struct ClockReading: Equatable, Sendable {
-    /// Since 1970.
+    /// The wall clock, since 1970.
     package let wall: Int64
-    /// Of a clock that is never set, and that runs while the machine is suspended.
+    /// A monotonic clock that keeps running while the host is suspended.
     package let monotonic: Int64
-    /// How far the clocks of the majority are ahead; 0 unless they outvote this member.
+    /// The smallest offset of a disagreeing peer's clock from this one; 0 unless a majority disagrees.
     let peerLead: Int64
     /// Whether no majority of the known clocks agrees with this one.
     let isDisputed: Bool
@@ -17,7 +17,7 @@ package struct ClockReading: Equatable, Sendable {
     /// Clocks that differ by no more than this agree.
     package static let toleranceMilliseconds: Int64 = 2000
 
-    /// - Parameter peerOffsets: each peer's wall clock less this member's monotonic clock.
+    /// - Parameter peerOffsets: each peer's wall clock minus this member's monotonic clock.
     package init(wall: Int64, monotonic: Int64, peerOffsets: some Collection<Int64> = []) {
         (self.wall, self.monotonic) = (wall, monotonic)
         let leads = peerOffsets.map { $0 - (wall - monotonic) }.filter {
@@ -30,7 +30,7 @@ package struct ClockReading: Equatable, Sendable {
 
     package var second: Int64 { wall / 1000 }
 
-    /// Whether a recorded time is in this clock's future.
+    /// Whether a recorded time is ahead of this clock by more than the tolerance.
     fileprivate func isBehind(_ label: Int64) -> Bool {
         ClockJump(label: label, aheadOf: second) != nil
     }
@@ -42,9 +42,8 @@ package struct ClockReading: Equatable, Sendable {
     }
 }
 
-/// What one process knows of its wall clock.
+/// Tracks whether this process's wall clock can be trusted.
 package struct RevisionClock {
-    /// What follows from one reading.
     package struct Evaluation {
         /// The time to record; nil while the clock is in doubt.
         package var second: Int64?
@@ -52,18 +51,18 @@ package struct RevisionClock {
         var jumps: [ClockJump] = []
     }
 
-    /// The start of 2026: a clock that shows less has not been set, so it proves no other clock wrong.
+    /// Starts at 2026: a clock that shows an earlier time is unset, so it is no evidence against other clocks.
     package static let plausibleSeconds: Range<Int64> = 1_767_225_600..<1 << 36
     /// How long a clock has to be steady after a jump before it is used again.
     static let probationMilliseconds: Int64 = 60_000
 
-    /// The wall clock less the monotonic clock, as it was last trusted.
+    /// The wall clock minus the monotonic clock when the wall clock was last trusted.
     private var offset: Int64?
-    /// Whether that clock has labeled a revision, which a jump away from it then puts in doubt.
+    /// Whether the trusted clock has labeled a revision; if so, a jump makes those labels uncertain.
     private var hasLabeled = false
-    /// The clock since its last jump, while that is on probation; `jump` is nil if no label is in doubt.
+    /// The clock's offset since its last jump, during probation; `jump` is nil if no label is affected.
     private var suspect: (offset: Int64, since: Int64, jump: ClockJump?)?
-    /// Whether recorded times are ahead of a clock that has passed its probation, so that they have to be removed.
+    /// Whether the clock has passed probation, so that recorded times that are ahead of it must be removed.
     private var overridesLaterTimes = false
 
     /// - Parameter start: the clocks at the start of the process.
@@ -71,17 +70,17 @@ package struct RevisionClock {
         offset = start.flatMap { Self.plausibleSeconds.contains($0.second) ? $0.offset : nil }
     }
 
-    /// The time by the clock as it was last trusted, in seconds since 1970.
+    /// The current time extrapolated from the last trusted clock, in seconds since 1970.
     package func estimate(_ reading: ClockReading) -> Int64 {
         offset.map { (reading.monotonic + $0) / 1000 } ?? (reading.wall + reading.peerLead) / 1000
     }
 
-    /// Judges a reading.
+    /// Decides whether a reading can be trusted, and detects jumps.
     ///
     /// - Parameters:
-    ///   - revision: the first one that is to be labeled, or the next.
+    ///   - revision: the first revision to be labeled, or the next revision if there is none.
     ///   - newest: the latest recorded time, which another process may have recorded.
-    ///   - labels: whether the time of the verdict is recorded.
+    ///   - labels: whether the caller will record the returned time.
     package mutating func evaluate(
         _ reading: ClockReading, revision: Int64 = 0, newest: Int64? = nil, labels: Bool = false
     ) -> Evaluation {
@@ -100,7 +99,7 @@ package struct RevisionClock {
             if var jump = moved.jump {
                 jump.isRetracted = found == nil
                 evaluation.jumps.append(jump)
-                // The process started with a clock that the records contradicted, and this one agrees with them.
+                // The suspect clock contradicted the recorded times, but the current reading agrees with them.
                 if jump.isRetracted { offset = reading.offset }
             }
         }
@@ -108,7 +107,7 @@ package struct RevisionClock {
             (suspect, overridesLaterTimes) = ((reading.offset, reading.monotonic, found), false)
         }
         if let (_, since, jump) = suspect {
-            // With each batch, because an earlier one may not have been committed.
+            // Report the jump with every batch, because an earlier batch may not have been committed.
             if let jump = jump ?? found {
                 evaluation.jumps.append(jump)
                 suspect?.jump = jump
@@ -125,14 +124,14 @@ package struct RevisionClock {
         return evaluation
     }
 
-    /// What the clock that has labeled revisions would show, or has shown; nil if the reading agrees with it.
+    /// The time, from the trusted clock or the newest label, that contradicts the reading; nil if neither does.
     private func contradiction(of reading: ClockReading, newest: Int64?) -> Int64? {
         if hasLabeled, offset.map(reading.agrees) == false { return estimate(reading) }
         guard let newest, !overridesLaterTimes, reading.isBehind(newest) else { return nil }
         return newest
     }
 
-    /// The majority has other clocks, which puts in doubt whatever this one has labeled.
+    /// Handles a majority of disagreeing peers, which makes all labels from this clock uncertain.
     private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Evaluation {
         guard offset.map(reading.agrees) == true else { return Evaluation() }
         defer { (offset, hasLabeled) = (nil, false) }
@@ -142,13 +141,14 @@ package struct RevisionClock {
     }
 }
 
-/// Tells a leader when its clock has to be judged although nobody writes.
+/// Detects when an idle leader must evaluate its clock, which otherwise happens only on writes.
 package struct ClockMonitor {
     private var last: (reading: ClockReading, term: UInt64)?
 
     package init() {}
 
-    /// Whether the clock has jumped since the last call, or a new term finds it behind the recorded times.
+    /// Whether the clock has jumped or been outvoted since the last call, or is behind the recorded times in a new
+    /// term.
     package mutating func isCheckDue(_ reading: ClockReading, term: UInt64, newest: () -> Int64)
         -> Bool
     {

@@ -1,9 +1,9 @@
 // RevisionTimes.swift: the table that maps revisions to the leader's wall clock.
 // Belongs here: recording, trimming and looking up times. Never here: clocks, or any decision that depends on a time.
-// Source: Documentation/Undo.md, "How times are recorded". A leader whose clock is in doubt records nothing, so each
-// row has its last revision too, and revisions outside of all rows have no time.
+// Source: Documentation/Undo.md, "How times are recorded". A leader records nothing while its clock is in doubt, so
+// rows can have gaps: each stores its first and last revision, and revisions in a gap have no time.
 
-/// Consecutive revisions that were made in one second.
+/// Consecutive revisions that were created in the same second.
 package struct TimeSpan: Equatable, Sendable {
     package var first: Int64
     package var last: Int64
@@ -15,11 +15,11 @@ package struct TimeSpan: Equatable, Sendable {
     }
 }
 
-/// What the recorded times say of the revision at which a store was when a second began.
+/// The revisions at which the store may have been at the start of a given second.
 package struct TimeLookup: Equatable, Sendable {
-    /// A single one if it is known; 0 stands for a time before the first record.
+    /// A single revision if it is known exactly; 0 means a time before the first record.
     package var revisions: ClosedRange<Int64>
-    /// If a jump of the clock has made it uncertain: the last revision with an earlier label.
+    /// The last revision with an earlier timestamp; nil unless a clock jump has widened `revisions`.
     package var labeled: Int64?
 
     package init(revisions: ClosedRange<Int64>, labeled: Int64? = nil) {
@@ -58,12 +58,12 @@ package struct RevisionTimes {
             first: statement.integer(0), last: statement.integer(1), second: statement.integer(2))
     }
 
-    /// The second in which a revision was made; nil if it is not recorded.
+    /// The second in which a revision was created; nil if it is not recorded.
     package func second(of revision: Int64) throws(StorageError) -> Int64? {
         try span(atOrBefore: revision).flatMap { $0.last >= revision ? $0.second : nil }
     }
 
-    /// The spans of the revisions above `start` and up to `end`, cut to these.
+    /// The spans of the revisions after `start` and up to `end`, clipped to that range.
     package func spans(after start: Int64, through end: Int64) throws(StorageError) -> [TimeSpan] {
         var spans: [TimeSpan] = []
         var revision = end
@@ -84,7 +84,7 @@ package struct RevisionTimes {
 
     /// Finds the revision at the start of a second.
     ///
-    /// - Parameter now: the reader's clock, which is a witness too.
+    /// - Parameter now: the reader's clock; a recorded time ahead of it counts as another jump.
     package func lookUp(_ second: Int64, now: Int64? = nil) throws(StorageError) -> TimeLookup {
         let ahead = ClockJump(label: try span(atOrBefore: .max)?.second ?? 0, aheadOf: now)
         let (labels, labeled) = (
@@ -97,7 +97,7 @@ package struct RevisionTimes {
             revisions: widened, labeled: widened == labeled ? nil : max(1, labeled.lowerBound))
     }
 
-    /// From the last revision with an earlier label to the one before the first with this or a later label.
+    /// The range from the last revision labeled before `second` to the revision just before the next labeled one.
     private func revisions(atLabel second: Int64) throws(StorageError) -> ClosedRange<Int64> {
         let current = try KeyReader(connection: connection).currentRevision()
         var (low, high): (Int64, Int64) = (0, current)
@@ -117,7 +117,7 @@ package struct RevisionTimes {
 
 /// Records times inside the writer's open transaction; confined to the replica loop.
 package final class RevisionTimeWriter {
-    /// Compacted revisions keep their times this long, so that the archive can still be asked for them.
+    /// How long the times of compacted revisions are kept, so that the archive can still look them up.
     private static let keptSeconds: Int64 = 86_400
     private static let trimmedRowsMax = 64
     private static let droppedRowsMax = 10_000
@@ -153,7 +153,7 @@ package final class RevisionTimeWriter {
         try record(revision...revision, reading, by: &clock, compacted: 0)
     }
 
-    /// Records what the clock shows of earlier times, in a batch without revisions.
+    /// Records any clock jumps, for a batch that creates no revisions.
     package func check(
         _ reading: ClockReading, by clock: inout RevisionClock, before revision: Int64
     )
@@ -177,7 +177,7 @@ package final class RevisionTimeWriter {
             drop.bind(1, second)
             try drop.run()
             newest = try times.span(atOrBefore: .max)
-            // The next batch drops more.
+            // Rows with later times remain; the next batch deletes more of them.
             if newest?.second ?? second > second { return }
         }
         if let span = newest, span.second == second, span.last + 1 == revisions.lowerBound {

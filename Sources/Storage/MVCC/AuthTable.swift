@@ -1,19 +1,19 @@
-// AuthTable.swift: users, roles, permissions and logins, as rows.
-// Belongs here: rows and one statement each. Never here: who may do what (Member/Auth), passwords, tokens in clear.
-// Source: Rules.md A; the stored messages authpb.User and authpb.Role hold the same.
+// AuthTable.swift: the tables of users, roles, permissions and tokens.
+// Belongs here: rows and their SQL statements. Never here: authorization (Member/Auth), plaintext passwords or tokens.
+// Source: Rules.md A; etcd stores the same data in the messages authpb.User and authpb.Role.
 //
 //   auth_user(name, hash, no_password)        hash: bcrypt text ("$2a$10$..."), empty without a password
-//   auth_user_role(user, role)                also of role "root", which needs no row in auth_role
+//   auth_user_role(user, role)                may name the role "root", which needs no row in auth_role
 //   auth_role(name)
-//   auth_permission(role, key, range_end, kind)   range_end: empty one key, "\0" from the key on; kind as in authpb
+//   auth_permission(role, key, range_end, kind)   range_end: empty for one key, "\0" for no end; kind as in authpb
 //   auth_token(digest, user, idx)             a login: SHA-256 of its secret, and the entry that wrote it
 //   meta: auth_enabled (1, or absent), auth_revision (absent: 1)
 //
-// Names are blobs: bytes compare as etcd compares them, and a NUL in one does not end it.
+// Names are blobs, so that they compare bytewise as in etcd and may contain NUL.
 
 /// A range of keys that a role may read, write, or both.
 public struct AuthPermissionRow: Hashable, Sendable {
-    /// What may be done; the numbers of authpb.Permission.Type.
+    /// The kind of access, with the values of authpb.Permission.Type.
     public enum Kind: Int64, Sendable {
         case read = 0
         case write = 1
@@ -22,12 +22,12 @@ public struct AuthPermissionRow: Hashable, Sendable {
 
     /// The first key; never empty.
     public var key: [UInt8]
-    /// Empty for that key alone, one zero byte for all keys from it on, else the first key after the range.
+    /// The exclusive end of the range; empty for `key` alone, or one zero byte for all keys from `key` on.
     public var rangeEnd: [UInt8]
-    /// What may be done with the range.
+    /// The access that is granted on the range.
     public var kind: Kind
 
-    /// A permission.
+    /// Creates a permission.
     public init(key: [UInt8], rangeEnd: [UInt8], kind: Kind) {
         self.key = key
         self.rangeEnd = rangeEnd
@@ -37,12 +37,12 @@ public struct AuthPermissionRow: Hashable, Sendable {
 
 /// A stored role.
 public struct AuthRoleRow: Hashable, Sendable {
-    /// Its name, UTF-8.
+    /// The role's name in UTF-8.
     public var name: [UInt8]
-    /// Its permissions, by key and range end.
+    /// The role's permissions, sorted by key and range end.
     public var permissions: [AuthPermissionRow]
 
-    /// A role.
+    /// Creates a role.
     public init(name: [UInt8], permissions: [AuthPermissionRow] = []) {
         self.name = name
         self.permissions = permissions
@@ -51,16 +51,16 @@ public struct AuthRoleRow: Hashable, Sendable {
 
 /// A stored user.
 public struct AuthUserRow: Hashable, Sendable {
-    /// Its name, UTF-8; never empty.
+    /// The user's name in UTF-8; never empty.
     public var name: [UInt8]
-    /// The bcrypt hash of its password as text; empty if it has none.
+    /// The bcrypt hash of the password, as text; empty if the user has none.
     public var hash: [UInt8]
-    /// Whether it can't log in with a password at all.
+    /// Whether password login is disabled for the user.
     public var hasNoPassword: Bool
-    /// The names of its roles, ascending by bytes.
+    /// The names of the user's roles, sorted bytewise.
     public var roles: [[UInt8]]
 
-    /// A user.
+    /// Creates a user.
     public init(
         name: [UInt8], hash: [UInt8], hasNoPassword: Bool = false, roles: [[UInt8]] = []
     ) {
@@ -71,16 +71,16 @@ public struct AuthUserRow: Hashable, Sendable {
     }
 }
 
-/// A login that has not ended: whoever knows its secret is the user.
+/// An active login token; any client that knows its secret is authenticated as the user.
 public struct AuthTokenRow: Hashable, Sendable {
     /// SHA-256 of the token's secret part.
     public var digest: [UInt8]
     /// The user's name.
     public var user: [UInt8]
-    /// The log index of the entry that wrote it, which is the token's other part.
+    /// The index of the log entry that stored the token; with the secret, it forms the token.
     public var index: UInt64
 
-    /// A login.
+    /// Creates a token row.
     public init(digest: [UInt8], user: [UInt8], index: UInt64) {
         self.digest = digest
         self.user = user
@@ -88,7 +88,7 @@ public struct AuthTokenRow: Hashable, Sendable {
     }
 }
 
-/// The tables of users, roles and logins; on the writer's connection or a reader's.
+/// The tables of users, roles and permissions; usable on the writer's or a reader's connection.
 public struct AuthTable {
     private let meta: MetaTable
     private let format: FormatTable
@@ -108,7 +108,7 @@ public struct AuthTable {
     private let deletePermission: Statement
     private let deletePermissions: Statement
 
-    /// The statements on a connection; the tables must exist by their first use (`exists(on:)`, `Schema.isCurrent`).
+    /// Prepares the statements; the tables must exist before their first use (`exists(on:)`, `Schema.isCurrent`).
     public init(connection: Connection) {
         meta = MetaTable(connection: connection)
         format = FormatTable(connection: connection)
@@ -136,19 +136,19 @@ public struct AuthTable {
         deletePermissions = connection.statement("DELETE FROM auth_permission WHERE role = ?")
     }
 
-    /// Whether the tables exist: a store of an older release gets them from its first leader of this one.
+    /// Whether the tables exist; a store from an older release lacks them until a newer leader adds them.
     public static func exists(on connection: Connection) throws(StorageError) -> Bool {
         try Schema.hasTable("auth_token", on: connection)
     }
 
-    // MARK: the whole
+    // MARK: global state
 
-    /// Whether calls are checked.
+    /// Whether authentication is enabled.
     public func isEnabled() throws(StorageError) -> Bool { try meta.value(.authEnabled) == 1 }
 
-    /// Switches checking on or off.
+    /// Enables or disables authentication.
     ///
-    /// With it on, a release that knows no users refuses the store instead of serving it to everybody.
+    /// While it is enabled, a release without auth support refuses the store instead of serving it unprotected.
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)
@@ -158,7 +158,7 @@ public struct AuthTable {
         try format.recordAuth(hasAuth: isEnabled)
     }
 
-    /// The auth revision: it counts changes of users, roles and permissions, from 1 on (A2).
+    /// The auth revision, which starts at 1 and counts changes to users, roles and permissions (A2).
     public func revision() throws(StorageError) -> UInt64 {
         UInt64(bitPattern: try meta.value(.authRevision) ?? 1)
     }
@@ -170,7 +170,7 @@ public struct AuthTable {
 
     // MARK: users
 
-    /// All users, by name.
+    /// All users, sorted by name.
     public func users() throws(StorageError) -> [AuthUserRow] {
         defer {
             selectUsers.reset()
@@ -183,7 +183,7 @@ public struct AuthTable {
                     name: Array(selectUsers.bytes(0)), hash: Array(selectUsers.bytes(1)),
                     hasNoPassword: selectUsers.integer(2) != 0))
         }
-        // Both are by name: one pass over either.
+        // Both queries are sorted by user name, so a single merge pass joins them.
         var index = 0
         while try selectUserRoles.step() {
             let user = Array(selectUserRoles.bytes(0))
@@ -196,7 +196,7 @@ public struct AuthTable {
         return rows
     }
 
-    /// Adds a user or rewrites it, with exactly the roles of the row.
+    /// Inserts or replaces a user, including its set of roles.
     public func setUser(_ row: AuthUserRow) throws(StorageError) {
         replaceUser.bind(1, copying: row.name)
         replaceUser.bind(2, copying: row.hash)
@@ -207,7 +207,7 @@ public struct AuthTable {
         for role in row.roles { try grant(role, to: row.name) }
     }
 
-    /// Removes a user; missing is no error.
+    /// Removes a user, if it exists.
     public func removeUser(_ name: [UInt8]) throws(StorageError) {
         deleteUser.bind(1, copying: name)
         try deleteUser.run()
@@ -215,14 +215,14 @@ public struct AuthTable {
         try deleteUserRoles.run()
     }
 
-    /// Gives a user a role; had already is no error.
+    /// Grants a role to a user; idempotent.
     public func grant(_ role: [UInt8], to user: [UInt8]) throws(StorageError) {
         insertUserRole.bind(1, copying: user)
         insertUserRole.bind(2, copying: role)
         try insertUserRole.run()
     }
 
-    /// Takes a role from a user; not had is no error.
+    /// Revokes a role from a user; idempotent.
     public func revoke(_ role: [UInt8], from user: [UInt8]) throws(StorageError) {
         deleteUserRole.bind(1, copying: user)
         deleteUserRole.bind(2, copying: role)
@@ -231,7 +231,7 @@ public struct AuthTable {
 
     // MARK: roles
 
-    /// All roles, by name.
+    /// All roles, sorted by name.
     public func roles() throws(StorageError) -> [AuthRoleRow] {
         defer {
             selectRoles.reset()
@@ -260,13 +260,13 @@ public struct AuthTable {
         return rows
     }
 
-    /// Adds a role; there already is no error.
+    /// Adds a role, unless it exists.
     public func addRole(_ name: [UInt8]) throws(StorageError) {
         insertRole.bind(1, copying: name)
         try insertRole.run()
     }
 
-    /// Removes a role from all tables; missing is no error.
+    /// Removes a role with its permissions and grants; idempotent.
     public func removeRole(_ name: [UInt8]) throws(StorageError) {
         deleteRole.bind(1, copying: name)
         try deleteRole.run()
@@ -276,7 +276,7 @@ public struct AuthTable {
         try deleteRoleUsers.run()
     }
 
-    /// Gives a role a permission, in the place of one for the same key and range end.
+    /// Grants a permission to a role, replacing any permission with the same key and range end.
     public func setPermission(
         _ permission: AuthPermissionRow, of role: [UInt8]
     ) throws(StorageError) {
@@ -287,7 +287,7 @@ public struct AuthTable {
         try replacePermission.run()
     }
 
-    /// Takes the permission for a key and range end from a role; not had is no error.
+    /// Revokes a role's permission for a key and range end; idempotent.
     public func removePermission(
         key: [UInt8], rangeEnd: [UInt8], of role: [UInt8]
     ) throws(StorageError) {
@@ -298,7 +298,7 @@ public struct AuthTable {
     }
 }
 
-/// Table `auth_token`; on the writer's connection or a reader's.
+/// The table `auth_token`; usable on the writer's or a reader's connection.
 public struct AuthTokenTable {
     private let selectAll: Statement
     private let select: Statement
@@ -306,7 +306,7 @@ public struct AuthTokenTable {
     private let delete: Statement
     private let deleteAll: Statement
 
-    /// The statements on a connection; the table must exist by their first use.
+    /// Prepares the statements; the table must exist before their first use.
     public init(connection: Connection) {
         selectAll = connection.statement(
             "SELECT digest, user, idx FROM auth_token ORDER BY digest")
@@ -316,7 +316,7 @@ public struct AuthTokenTable {
         deleteAll = connection.statement("DELETE FROM auth_token")
     }
 
-    /// Calls `body` for each login, by digest.
+    /// Calls `body` for each token, in order of digest.
     public func forEach(_ body: (AuthTokenRow) -> Void) throws(StorageError) {
         defer { selectAll.reset() }
         while try selectAll.step() {
@@ -327,14 +327,14 @@ public struct AuthTokenTable {
         }
     }
 
-    /// All logins, by digest.
+    /// All tokens, sorted by digest.
     public func all() throws(StorageError) -> [AuthTokenRow] {
         var rows: [AuthTokenRow] = []
         try forEach { rows.append($0) }
         return rows
     }
 
-    /// The login of a digest, or nil.
+    /// The token with this digest, or nil.
     public func row(digest: [UInt8]) throws(StorageError) -> AuthTokenRow? {
         defer { select.reset() }
         select.bind(1, copying: digest)
@@ -344,7 +344,7 @@ public struct AuthTokenTable {
             index: UInt64(bitPattern: select.integer(1)))
     }
 
-    /// Adds a login.
+    /// Adds a token.
     public func add(_ row: AuthTokenRow) throws(StorageError) {
         insert.bind(1, copying: row.digest)
         insert.bind(2, copying: row.user)
@@ -352,13 +352,13 @@ public struct AuthTokenTable {
         try insert.run()
     }
 
-    /// Ends a login; ended already is no error.
+    /// Removes a token, if it exists.
     public func remove(digest: [UInt8]) throws(StorageError) {
         delete.bind(1, copying: digest)
         try delete.run()
     }
 
-    /// Ends all logins.
+    /// Removes all tokens.
     public func removeAll() throws(StorageError) {
         try deleteAll.run()
     }

@@ -1,15 +1,15 @@
-// ChangeCursor.swift: one pass over the history, as watches that catch up and hashes need it.
-// Belongs here: stepping over `log`. Never here: which changes matter to whom.
+// ChangeCursor.swift: a cursor over the history of changes, for watch catch-up and hashing.
+// Belongs here: iterating over `log`. Never here: filtering the changes.
 // Source: Rules.md W4, W10 (order), M6 (hash order).
 
-/// A pass over all changes from a place on, in order; bytes are valid until the next `next()` or `suspend()`.
+/// Iterates over changes in revision order; returned bytes are valid until the next `next()` or `suspend()`.
 ///
-/// One at a time on a reader.
+/// A reader supports only one change cursor at a time.
 public final class ChangeCursor {
     let statement: Statement
     private let reader: KeyReader
     private var isDone = false
-    // The change at which the pass rests; nil while the statement is under way, or has yet to begin.
+    // The change at which the cursor is suspended; nil while the statement is active or has not started.
     private var suspendedAt: PackedRevision?
 
     /// Begins at the first change at or after `revision`.
@@ -19,7 +19,7 @@ public final class ChangeCursor {
         self.init(try reader.changes(from: revision), of: reader)
     }
 
-    /// - Parameter statement: has the columns of `KeyReader.changes`, and the place it begins at as its parameter.
+    /// - Parameter statement: has the columns of `KeyReader.changes`, and the start revision as its parameter.
     init(_ statement: Statement, of reader: KeyReader) {
         (self.statement, self.reader) = (statement, reader)
     }
@@ -28,23 +28,23 @@ public final class ChangeCursor {
         close()
     }
 
-    /// Ends the pass and frees the statement.
+    /// Closes the cursor and resets its statement.
     public func close() {
         guard !isDone else { return }
         isDone = true
         statement.reset()
     }
 
-    /// Ends the statement for a while; `resume` stands at the same change again, and `next` goes on from it.
+    /// Resets the statement but remembers the position, to which `resume` and `next` return.
     ///
-    /// To be called within the transaction in which they follow: they need the same state.
+    /// The cursor must be resumed within the same transaction, because it needs the same state.
     public func suspend() {
         guard !isDone, suspendedAt == nil, statement.hasRow else { return }
         suspendedAt = revision
         statement.reset()
     }
 
-    /// The opposite of `suspend`.
+    /// Returns to the change at which the cursor was suspended, if it was.
     public func resume() throws(StorageError) {
         guard let position = suspendedAt else { return }
         suspendedAt = nil
@@ -61,13 +61,13 @@ public final class ChangeCursor {
         return false
     }
 
-    /// The change's place.
+    /// The revision of the current change.
     public var revision: PackedRevision { PackedRevision(rawValue: statement.integer(0)) }
     /// The key that changed.
     public var key: UnsafeRawBufferPointer { statement.bytes(1) }
-    /// The key's change before this one; raw value 0 if none.
+    /// The revision of the key's previous change; raw value 0 if there is none.
     public var previous: PackedRevision { PackedRevision(rawValue: statement.integer(2)) }
-    /// What the change made of the key.
+    /// The key's metadata after the change.
     public var record: KeyRecord { KeyRecord(at: revision, statement, from: 3) }
 
     /// The new value, which each call decodes; empty for a deletion.

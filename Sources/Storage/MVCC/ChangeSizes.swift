@@ -1,13 +1,13 @@
-// ChangeSizes.swift: one pass over the history that reads no key and no value, only how long they are.
-// Belongs here: its columns. Never here: stepping and resting (ChangeCursor.swift), what the sizes are for.
+// ChangeSizes.swift: a cursor over the history that reads only the lengths of keys and values.
+// Belongs here: its query. Never here: stepping and suspending (ChangeCursor.swift), using the sizes.
 
-/// A pass over all changes, in order, for whoever has to know how much they will take.
+/// Iterates over all changes in order, to measure their size.
 ///
 /// A long value costs no more than a short one: SQLite knows the length without reading it.
 public final class ChangeSizes {
     private let cursor: ChangeCursor
 
-    /// Begins at the oldest change; the statement is this pass's own.
+    /// Starts at the oldest change, with its own statement, so that a `ChangeCursor` can be open at the same time.
     public init(reader: KeyReader) {
         let statement = reader.connection.statement(
             """
@@ -18,16 +18,16 @@ public final class ChangeSizes {
         cursor = ChangeCursor(statement, of: reader)
     }
 
-    /// Ends the pass.
+    /// Closes the cursor.
     public func close() { cursor.close() }
 
-    /// As `ChangeCursor.rest`.
+    /// See `ChangeCursor.suspend`.
     public func suspend() { cursor.suspend() }
 
     /// Moves to the next change; false at the end.
     public func next() throws(StorageError) -> Bool { try cursor.next() }
 
-    /// What the change made of the key.
+    /// The key's metadata after the change.
     public var record: KeyRecord { cursor.record }
     /// The length of the key.
     public var keyBytes: Int { Int(cursor.statement.integer(1)) }

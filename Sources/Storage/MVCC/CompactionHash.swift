@@ -1,27 +1,27 @@
-// CompactionHash.swift: the checksum over the changes that a compaction takes apart, kept for HashKV.
-// Belongs here: which changes count, and the row in `meta`. Never here: their bytes as etcd has them (Member), removing
-// them (Compactor).
-// Source: Rules.md M6. HashKV at the compacted revision stays what it was before: etcd hashes all that a
-// compaction reads, and keeps the result in memory; here it is part of the store, the same on all members.
+// CompactionHash.swift: the checksum over the changes in a compacted range, kept for HashKV.
+// Belongs here: which changes are hashed, and the row in `meta`. Never here: etcd's encoding of a change (Member),
+// removing changes (Compactor.swift).
+// Source: Rules.md M6. Compaction must not change HashKV at the compacted revision. etcd hashes everything that a
+// compaction reads and keeps the result in memory; Martlet stores it, so it is the same on all members.
 
-/// A checksum over all changes behind the revision that was compacted before, up to the compacted one.
+/// A checksum over all changes after `previousRevision`, up to and including `revision`.
 ///
-/// What lies before them and still counts is in the store as long as no later revision is compacted. The compaction's
-/// steps add to it before they remove anything. It counts for nothing if a release that does not know it has done one
-/// of them: then `next` is behind the compaction's cursor.
+/// Older changes that HashKV covers remain in the store until the next compaction. Compaction steps hash changes before
+/// they remove them. If an older release ran a step without hashing, `next` is behind the compaction cursor and the
+/// checksum is invalid.
 public struct CompactionHash: Equatable, Sendable {
-    /// The revision compacted before; -1 if there was none.
+    /// The previously compacted revision; -1 if there was none.
     public let previousRevision: Int64
     /// The compacted revision.
     public let revision: Int64
     /// The checksum so far.
     public private(set) var checksum = RunningChecksum()
-    /// First packed revision that was not looked at.
+    /// The first packed revision that has not been processed.
     fileprivate var next: Int64
 
     private static let byteCount = 40
 
-    /// Begins where the compaction begins.
+    /// - Parameter start: the packed revision at which the compaction starts.
     init(previousRevision: Int64, revision: Int64, start: Int64) {
         self.previousRevision = previousRevision
         self.revision = revision
@@ -51,16 +51,15 @@ public struct CompactionHash: Equatable, Sendable {
         return bytes
     }
 
-    /// Whether a change has yet to be taken in.
+    /// Whether the change at `position` has not been processed yet.
     func lacks(_ position: PackedRevision) -> Bool { position.rawValue >= next }
 
-    /// Takes in the next change, whose bytes `add` appends to the checksum.
+    /// Processes the next change; `add` appends its bytes to the checksum if it is after `previousRevision`.
     mutating func include(_ position: PackedRevision, _ add: (inout RunningChecksum) -> Void) {
         if position.main > previousRevision { add(&checksum) }
         next = position.rawValue + 1
     }
 
-    /// Notes that there are no more changes.
     mutating func finish() {
         next = PackedRevision.last(of: revision).rawValue + 1
     }
@@ -72,7 +71,7 @@ extension MetaTable {
         try compactionHash(at: revision, reaching: PackedRevision.last(of: revision).rawValue + 1)
     }
 
-    /// The checksum of the compaction at `revision` if it has every change before `next`.
+    /// The checksum of the compaction at `revision`, if it covers every change before `next`.
     func compactionHash(at revision: Int64, reaching next: Int64) throws(StorageError)
         -> CompactionHash?
     {
@@ -82,7 +81,6 @@ extension MetaTable {
         return hash
     }
 
-    /// Keeps the checksum of the compaction that is under way.
     func set(_ hash: CompactionHash) throws(StorageError) {
         try set(.compactionHash, to: hash.encoded)
     }

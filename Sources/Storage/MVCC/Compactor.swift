@@ -1,14 +1,14 @@
 // Compactor.swift: removing history up to the compacted revision, in small steps.
-// Belongs here: which rows go, and in which order. Never here: when a step runs (Member/Background).
+// Belongs here: which rows are deleted, and in which order. Never here: when a step runs (Member/Background).
 // Source: Rules.md C1-C5.
 
 /// Removes compacted history inside the writer's open transaction; confined to the replica loop.
 ///
-/// The compacted revision takes effect at once, as a number in `meta`. The rows go later, one window of changes at a
-/// time. The first steps walk the window, add its changes to the hash that HashKV reports at the compacted revision,
-/// and list what goes: the change that each one replaced, and tombstones before the compacted revision (C3). Further
-/// steps remove these rows in ascending order, so that a page is read and written once, however scattered the updates
-/// were. The stored cursor moves when a window is done; a new leader or a restart repeats the unfinished window.
+/// The compacted revision takes effect at once, as a number in `meta`. Rows are deleted later, one window of changes at
+/// a time. The first steps scan the window, add its changes to the hash that HashKV reports at the compacted revision,
+/// and list the obsolete rows: each change's predecessor, and tombstones before the compacted revision (C3). Further
+/// steps delete these rows in ascending order, so that each page is read and written once, however scattered the
+/// updates were. The stored cursor advances per window; a new leader or a restart repeats the unfinished window.
 public final class Compactor {
     private let connection: Connection
     private let meta: MetaTable
@@ -16,7 +16,7 @@ public final class Compactor {
     private let bases: BaseTable
     private let decoder: ValueDecoder
     private let walk: Statement
-    /// The walk that brings along what is hashed.
+    /// Like `walk`, but also selects the columns that are hashed.
     private let hashingWalk: Statement
     private let hasher: ChangeHasher?
     private let selectKey: Statement
@@ -24,68 +24,67 @@ public final class Compactor {
     private let removeKey: Statement
     private var window: Window?
 
-    /// Bytes of keys that one step removes from the key index, and one key more: some 20 ms.
+    /// Bytes of keys that one step removes from the key index, exceeded by at most one key: about 20 ms.
     ///
-    /// To find a long key there takes as long as reading several others of its length.
+    /// Long keys are costly, because a lookup in the index reads several other keys of similar length.
     private static let keyBytesPerStepMax = 1 << 20
-    /// Pages that one step frees, 32 MiB, and those of a few changes more: about 20 ms.
+    /// Pages that one step frees (32 MiB), exceeded by at most a few changes: about 20 ms.
     private static let pagesFreedPerStepMax: Int64 = 8192
-    /// Bytes that one step hashes, and those of a change more: about 10 ms.
+    /// Bytes that one step hashes, exceeded by at most one change: about 10 ms.
     private static let hashedBytesPerStepMax: Int64 = 16 << 20
-    /// Removals after which a step looks how many pages it has freed.
+    /// The number of removals between checks of how many pages a step has freed.
     private static let removalsPerCheck = 8
-    /// Changes that are walked in the time that one is removed.
+    /// The number of changes that can be scanned in the time of one removal.
     private static let walkedPerRemoval = 4
-    /// A window has the changes of this many steps of removal: 4 MiB of memory with the default limit.
+    /// The size of a window, in removal steps; it takes 4 MiB of memory with the default limit.
     private static let stepsPerWindow = 256
-    /// The most changes of a window whatever the limit, because its rows are sorted in one step: about 25 ms.
+    /// Caps a window regardless of the limit, because its rows are sorted in one step: about 25 ms.
     private static let changesPerWindowMax = 1 << 18
-    /// Pages that one step reads from the database file, and those of one change more: 0.1 to 0.2 s where the system
-    /// does not have them in memory, for this member and for each that follows.
+    /// Pages that one step reads from the database file, exceeded by at most one change; if the OS has not cached them,
+    /// that takes 0.1 to 0.2 s on the leader and on each follower.
     public static let pageLoadsPerStepMax = 100
 
-    /// Whether the last step was short because of its page reads or its duration: there may be many more such steps.
+    /// Whether the last step stopped at its limit on page reads or time, in which case many more steps may follow.
     public private(set) var wasCutShort = false
-    /// Rows that the last step removed, at most: some may have been gone before.
+    /// An upper bound on the rows that the last step removed; some may already have been deleted.
     public private(set) var removedCount = 0
-    /// Repacks the pages in which these have left holes.
+    /// Defragments the pages that compaction has left partly empty.
     public let defragmenter: Defragmenter
-    /// Returns the pages that have become free.
+    /// Returns free pages to the file system.
     public let space: FreeSpace
 
-    /// Adds the bytes of a change to a checksum, as HashKV has them.
+    /// Adds a change to a checksum, in the encoding that HashKV uses.
     public typealias ChangeHasher = (
         _ checksum: inout RunningChecksum, _ key: UnsafeRawBufferPointer, _ change: KeyRecord,
         _ value: UnsafeRawBufferPointer
     ) -> Void
 
-    /// A row that goes.
     private struct Removal {
         let revision: Int64
-        /// The change that replaced it; 0 for a tombstone, whose key goes too unless it was written again.
+        /// The change that superseded the row; 0 for a tombstone, whose key is removed too unless it was recreated.
         let successor: Int64
     }
 
     /// The changes that are compacted together.
     private struct Window {
-        /// The stored cursor, at which it begins.
+        /// The value of the stored cursor, where the window starts.
         let start: Int64
-        /// The first change that has not been walked.
+        /// The first change that has not been scanned.
         var next: Int64
         var walkedCount = 0
-        /// Whether `removals` is complete and sorted, with the next row last.
+        /// Whether `removals` is complete; it is then sorted in descending order, for `popLast`.
         var isWalked = false
-        /// Whether it reaches the compacted revision.
+        /// Whether the window reaches the compacted revision.
         var isLast = false
-        /// The next window begins here at the latest.
+        /// The latest start of the next window; lowered when a new compaction must revisit scanned changes.
         var restart = Int64.max
         var removals: [Removal] = []
     }
 
-    /// The statements on a connection.
+    /// Prepares the statements on `connection`.
     ///
-    /// - Parameter hasher: for compactions that keep the hash of what they take apart, which needs the whole history
-    ///   since the last one.
+    /// - Parameter hasher: if set, a compaction records a `CompactionHash`, provided that the previous one has
+    ///   finished.
     public init(connection: Connection, hasher: ChangeHasher? = nil) {
         self.connection = connection
         self.hasher = hasher
@@ -114,22 +113,22 @@ public final class Compactor {
         try meta.value(.compactionCursor) != nil
     }
 
-    /// Makes `revision` the compacted one; the caller has checked that it lies ahead (C1).
+    /// Starts a compaction at `revision`, which the caller has checked to be above the compacted revision (C1).
     public func begin(at revision: Int64) throws(StorageError) {
-        // Changes at the former compacted revision are looked at again, even if a step that still runs has
-        // passed them: a tombstone there was kept, and may go now.
+        // Changes at the previously compacted revision are scanned again, even if an unfinished compaction has passed
+        // them: a tombstone at that revision was kept, and can now be removed.
         let compacted = try meta.value(.compacted)
         let former = PackedRevision(main: compacted ?? 0).rawValue
         let pending = try meta.value(.compactionCursor)
         let start = min(pending ?? former, former)
         try meta.set(.compacted, to: revision)
         try meta.set(.compactionCursor, to: start)
-        // The window is kept, or frequent compactions would let none finish.
+        // The window is kept, because otherwise frequent compactions would keep any window from finishing.
         if let current = window, current.next > former {
             window?.restart = min(current.restart, former)
         }
         window?.isLast = false
-        // Of what an unfinished compaction has taken, no hash can be made any more; etcd has none then, either.
+        // An unfinished compaction has deleted rows that the new hash would need; etcd has no hash in that case either.
         if hasher != nil, pending == nil {
             try meta.set(
                 CompactionHash(previousRevision: compacted ?? -1, revision: revision, start: start))
@@ -143,11 +142,11 @@ public final class Compactor {
         #endif
     }
 
-    /// Does as much as removing `limit` changes takes; returns whether more may be left.
+    /// Does about the work of removing `limit` changes; returns whether more may be left.
     ///
-    /// It does less where what goes is large, or has to be read from the disk.
+    /// A step does less if the rows are large or have to be read from the disk.
     ///
-    /// - Parameter pageLoadsMax: pages to read from the database file, and those of one change more.
+    /// - Parameter pageLoadsMax: the maximum pages to read from the database file, exceeded by at most one change.
     public func step(
         limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
     ) throws(StorageError) -> Bool {
@@ -180,7 +179,7 @@ public final class Compactor {
         connection.pageLoads < loadsEnd && !connection.isOverdue
     }
 
-    /// Walks the next changes of a window, hashes them, and lists the rows that go.
+    /// Scans the next changes of a window, hashes them, and lists the rows to remove.
     private func advance(
         _ window: inout Window, through compacted: Int64, limit: Int, loadsEnd: Int
     ) throws(StorageError) {
@@ -203,12 +202,13 @@ public final class Compactor {
         if window.isLast { hash?.finish() }
         if let hash { try meta.set(hash) }
         guard window.isLast || window.walkedCount >= windowEnd else { return }
-        // A tombstone that was replaced is listed twice, and its key is looked at first.
+        // A superseded tombstone is listed twice; its entry with successor 0, which needs the row's key, is popped
+        // first.
         window.removals.sort { ($0.revision, $0.successor) > ($1.revision, $1.successor) }
         window.isWalked = true
     }
 
-    /// Lists what the change on which a walk stands makes obsolete.
+    /// Lists the rows that the change in `row` makes obsolete.
     private func list(_ row: Statement, in window: inout Window, compacted: Int64) {
         let (revision, previous) = (row.integer(0), row.integer(1))
         var isOldTombstone =
@@ -227,7 +227,7 @@ public final class Compactor {
         window.walkedCount += 1
     }
 
-    /// Hashes the change on which `hashingWalk` stands, unless an earlier walk of its window has.
+    /// Hashes the current row of `hashingWalk`, unless an earlier scan of the same window already did.
     private func add(_ row: Statement, to hash: inout CompactionHash?) throws(StorageError) {
         let position = PackedRevision(rawValue: row.integer(0))
         guard let hasher, hash?.lacks(position) == true else { return }
@@ -237,7 +237,6 @@ public final class Compactor {
         }
     }
 
-    /// Removes the next rows of a window.
     private func remove(_ removals: inout [Removal], limit: Int, loadsEnd: Int) throws(StorageError)
     {
         let hasBases = try format.current() >= .encodedValues
@@ -260,7 +259,7 @@ public final class Compactor {
         }
     }
 
-    /// Removes a deleted key from the key index; returns its length.
+    /// Removes a deleted key from the key index; returns the key's length.
     private func removeKey(deletedAt revision: Int64) throws(StorageError) -> Int {
         defer { selectKey.reset() }
         selectKey.bind(1, revision)
@@ -272,7 +271,7 @@ public final class Compactor {
         return selectKey.count(0)
     }
 
-    /// Removes the base of a change that goes, unless the next version of its key has the same.
+    /// Removes the base of a compacted change, unless the next version of its key shares that base.
     ///
     /// Older versions are gone already, and the versions that share a base are consecutive.
     private func releaseBase(of removal: Removal) throws(StorageError) {
@@ -288,7 +287,7 @@ public final class Compactor {
 }
 
 extension MetaTable {
-    /// Whether what a compaction at `revision` removes is gone; later ones may have rows left (C4).
+    /// Whether the rows of the compaction at `revision` are all removed; a later compaction may still be running (C4).
     public func hasRemovedRows(through revision: Int64) throws(StorageError) -> Bool {
         guard let cursor = try value(.compactionCursor) else { return true }
         return cursor > PackedRevision.last(of: revision).rawValue

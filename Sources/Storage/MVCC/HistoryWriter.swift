@@ -1,19 +1,19 @@
-// HistoryWriter.swift: changes that were made elsewhere, written down as they were made there.
-// Belongs here: both key tables. Never here: what the changes are read from (Offline).
-// Source: the tables of Schema.swift. KeyWriter makes revisions; this one is told them.
+// HistoryWriter.swift: imports changes from another store with their original revisions.
+// Belongs here: writing `log` and `cur`. Never here: reading the source (Offline).
+// Source: the tables of Schema.swift. KeyWriter assigns revisions; HistoryWriter takes them from the caller.
 
 /// Writes a history inside the writer's open transaction; confined to its thread.
 ///
-/// Changes come in ascending order. With SQLite's journal off an error voids the whole batch.
+/// Changes must arrive in ascending order. SQLite's journal is off, so after an error the batch must be discarded.
 public final class HistoryWriter {
     private let insertLog: Statement
     private let insertKey: Statement
     private let updateKey: Statement
     private let formerRow: FormerRow
-    /// The place of the last change; the next one has to lie behind it.
+    /// The revision of the last change; the next change must have a higher one.
     public private(set) var last: PackedRevision
 
-    /// Reads where the history stands.
+    /// Prepares the statements and reads the last revision.
     public init(connection: Connection) throws(StorageError) {
         formerRow = connection.formerRow
         insertLog = connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)")
@@ -26,7 +26,7 @@ public final class HistoryWriter {
         last = PackedRevision(rawValue: try connection.integer("SELECT max(rev) FROM log") ?? 0)
     }
 
-    /// Adds a put, with the record that it made.
+    /// Appends a put; `record` is the key's metadata after it.
     public func put(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord, value: UnsafeRawBufferPointer
     ) throws(StorageError) {
@@ -36,7 +36,7 @@ public final class HistoryWriter {
         try append(key, record, previous: former?.position ?? 0)
     }
 
-    /// Adds a deletion; the create revision is that of the generation that it ends, as far as known.
+    /// Appends a tombstone with the create revision of the deleted key, or 0 if that is unknown.
     public func delete(
         _ key: UnsafeRawBufferPointer, at position: PackedRevision
     ) throws(StorageError) {
@@ -48,7 +48,7 @@ public final class HistoryWriter {
         try append(key, record, previous: former?.position ?? 0)
     }
 
-    /// Makes `record` the newest of a key; returns what was the newest before.
+    /// Stores `record` as the key's row in `cur`; returns the previous row's revisions, or nil for a new key.
     private func update(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord
     ) throws(StorageError) -> (position: Int64, createRevision: Int64)? {

@@ -1,5 +1,5 @@
 // KeyReader+Limit.swift: finds out quickly whether a range has more keys than a limit.
-// Belongs here: that count. Never here: exact counts, which also need the last key (`KeyReader.countLive`).
+// Belongs here: the bounded count. Never here: exact counts, which also need the last key (`KeyReader.countLive`).
 
 extension KeyReader {
     /// Rows of the key index that are counted between two pauses: about 15 ms.
@@ -11,7 +11,7 @@ extension KeyReader {
     package func hasMoreKeys(
         than limit: Int, from start: UnsafeRawBufferPointer, to end: RangeEnd, pause: () -> Void
     ) throws(StorageError) -> Bool {
-        // Skipping to the end of a step and counting up to it takes less than half as long as one statement for both.
+        // Finding a step's last key and then counting up to it is over twice as fast as one statement for both.
         let skip = connection.statement(
             "SELECT key FROM cur WHERE key >= ? ORDER BY key LIMIT 1 OFFSET \(Self.rowsPerLimitStep)"
         )
@@ -42,7 +42,7 @@ extension KeyReader {
 }
 
 extension RangeEnd {
-    /// Whether a key after the start of the range is within it.
+    /// Whether `key`, which must be after the start of the range, is before this end.
     fileprivate func isAfter(_ key: [UInt8]) -> Bool {
         switch self {
         case .single: false

@@ -1,26 +1,26 @@
-// KeyReader.swift: questions about keys and their history, on one connection.
+// KeyReader.swift: queries for keys and their history, on one connection.
 // Belongs here: statements over `cur` and `log`. Never here: limits, sorting, encoding (Member/Range).
-// Source: Rules.md R1-R8, W4, W8. History is read by walks along `prev`.
+// Source: Rules.md R1-R8, W4, W8. Older versions of a key are found by following the column `prev`.
 
 /// The upper end of a key range (Rules.md R1).
 public enum RangeEnd {
     /// Only the key itself.
     case single
-    /// All keys at or after the first.
+    /// All keys at or after the start key.
     case unbounded
-    /// Keys before these bytes.
+    /// All keys before this exclusive bound.
     case before(UnsafeRawBufferPointer)
 }
 
 /// Reads keys and history on one connection; confined to the thread of its owner.
 ///
-/// The caller brackets reads with a transaction where they must agree with each other.
+/// The caller wraps reads in a transaction if they must be consistent with each other.
 public final class KeyReader {
     /// The connection the reader works on.
     public let connection: Connection
     /// The tree of etcd's API v2, on the same connection.
     public private(set) lazy var tree = TreeTables(connection: connection)
-    /// For values that are passed to a closure, and for those under a `ChangeCursor`, which may be in use meanwhile.
+    /// A `ChangeCursor` has its own decoder, because its value may still be in use while another value is decoded.
     private lazy var decoder = ValueDecoder(connection: connection)
     private lazy var changeDecoder = ValueDecoder(connection: connection)
     private let selectKey: Statement
@@ -32,32 +32,32 @@ public final class KeyReader {
     private let countBounded: Statement
     private let countUnbounded: Statement
     private let lastRevision: Statement
-    // Scans by [shape][end]; prepared at first use, since most connections never need some of them.
+    // Scan statements by shape and kind of range end; prepared lazily, since most connections need only some.
     private var scans: [Statement?] = Array(repeating: nil, count: 9)
     private var eventScan: Statement?
-    /// Steps of SQLite's machine that reading has cost so far, at about 30 ns each; a row takes some 15.
+    /// The cost of all reads so far, in SQLite VM steps of about 30 ns; a row takes about 15.
     ///
-    /// A change that a search in the history passes costs 2 us: it lies by itself, often on a page that is not at hand.
-    /// The rows that `withLiveKey` and cursors over changes read are not counted, but decoding their values is.
+    /// Each change skipped in a history search costs 2 us, because it is a separate lookup, often on an uncached page.
+    /// Rows read by `withLiveKey` and change cursors are not counted, but decoding their values is.
     public private(set) var work = 0
-    /// Added for each such change to the 8 steps that its row takes.
+    /// Added to `work` for each change skipped in a history search, on top of the 8 steps for its row.
     private static let skippedChangeWork = 60
-    /// Added for each counted row, which SQLite returns to its caller.
+    /// Added to `work` for each row that `countLive` fetches from SQLite.
     private static let countedRowWork = 8
-    /// Bytes of a value that are decoded, or of keys that are counted, in the time of a step.
+    /// Bytes of decoded values, or of counted keys, that cost one unit of `work`.
     private static let decodedBytesPerStep = 64
 
-    /// What a pass meets that does not find the row on which it rested: the state that it reads does not change.
+    /// Thrown if a scan cannot find the row at which it was suspended; its state is immutable, so this is corruption.
     static let missingRowError = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row was missing when a scan resumed from it")
 
-    /// The statements on a connection; the tables must exist by their first use.
+    /// Prepares the statements; the tables must exist before their first use.
     public init(connection: Connection) {
         self.connection = connection
         selectKey = connection.statement("SELECT rev, crev, ver, lease FROM cur WHERE key = ?")
         selectChange = connection.statement(
             "SELECT prev, crev, ver, lease, val, key FROM log WHERE rev = ?")
-        // Without the value, which may be long: SQLite tells the length without reading it.
+        // Selects only the value's length, which SQLite knows without reading the value.
         selectRecord = connection.statement(
             "SELECT key, crev, ver, lease, \(ValueReference.sizeColumn("val")) FROM log WHERE rev = ?"
         )
@@ -84,20 +84,20 @@ public final class KeyReader {
             """)
     }
 
-    /// Makes a statement ready for the next use, and counts what it has cost.
+    /// Resets a statement and adds its cost to `work`.
     @inline(__always)
     func finish(_ statement: Statement) {
         statement.reset()
         count(statement)
     }
 
-    /// Counts what a statement has cost so far, which may be under way.
+    /// Adds the cost of a statement, which may still be active, to `work`.
     @inline(__always)
     func count(_ statement: Statement) {
         work += statement.takeWork()
     }
 
-    /// The plain value in a column of the current row, valid until the next call for the same kind of row.
+    /// The decoded value in a column of the current row; valid until the next call with the same `ofChangeCursor`.
     @inline(__always)
     func value(
         _ row: Statement, _ column: Int32, ofChangeCursor: Bool = false
@@ -108,8 +108,7 @@ public final class KeyReader {
         return value
     }
 
-    /// The main revision of the newest change, or what a restore raised it to; 1 on an empty store
-    /// (Rules.md G1).
+    /// The current revision: that of the newest change, or higher after a restore; 1 on an empty store (Rules.md G1).
     public func currentRevision() throws(StorageError) -> Int64 {
         defer { lastRevision.reset() }
         lastRevision.bind(1, MetaTable.Name.revisionFloor.rawValue)
@@ -117,7 +116,7 @@ public final class KeyReader {
         return max(1, PackedRevision(rawValue: lastRevision.integer(0)).main)
     }
 
-    /// The newest change of a key, also a tombstone; nil if the key never was, or is compacted.
+    /// The key's newest record, which may be a tombstone; nil if the key never existed or its tombstone is compacted.
     public func record(of key: UnsafeRawBufferPointer) throws(StorageError) -> KeyRecord? {
         defer { finish(selectKey) }
         selectKey.bind(1, key)
@@ -140,7 +139,7 @@ public final class KeyReader {
             try value(selectChange, 4))
     }
 
-    /// As `withChange`, with the length of the value instead of its bytes, which are not read.
+    /// Like `withChange`, but passes only the length of the value, which is not read.
     public func withRecord<Result>(
         at revision: PackedRevision,
         _ body: (_ key: UnsafeRawBufferPointer, _ record: KeyRecord, _ valueCount: Int) -> Result
@@ -153,9 +152,9 @@ public final class KeyReader {
             selectRecord.valueCount(4))
     }
 
-    /// Passes what a key was before a main revision to `body`; nil if that is compacted away.
+    /// Passes the key's last change before the revision `main` to `body`; nil if there is none or it is compacted.
     ///
-    /// - Parameter previous: the key's change before one of that revision, perhaps of the same revision.
+    /// - Parameter previous: the predecessor of a change at `main`; it may itself be at `main`.
     public func withChange<Result>(
         _ previous: PackedRevision, before main: Int64,
         _ body: (
@@ -167,7 +166,7 @@ public final class KeyReader {
         return position.rawValue == 0 ? nil : try withChange(at: position, body)
     }
 
-    /// Calls `body` for each key that hangs on a lease, in key order, up to a limit and as long as `mayContinue`.
+    /// Calls `body` for up to `limit` keys attached to a lease, in key order, while `mayContinue` returns true.
     public func forEachKey(
         ofLease lease: Int64, limit: Int = .max, while mayContinue: () -> Bool = { true },
         _ body: (UnsafeRawBufferPointer, KeyRecord) -> Void
@@ -183,10 +182,9 @@ public final class KeyReader {
         }
     }
 
-    /// A statement of its own that walks the keys of all leases, in the order of lease and key.
+    /// Creates a statement that scans all leased keys, ordered by lease and key.
     ///
-    /// Its columns are the key and the lease. Its parameters are the lease and the key behind which it begins; they
-    /// are bound to the very beginning.
+    /// It returns the key and the lease. Its parameters, the lease and key to start after, are bound to scan all rows.
     public func leasedKeys() throws(StorageError) -> Statement {
         let statement = connection.statement(
             """
@@ -210,11 +208,11 @@ public final class KeyReader {
         return body(KeyRecord(selectLive, from: 0), try value(selectLive, 4))
     }
 
-    /// Counts the keys that exist now in the first `limit` rows of a range, or until their keys have `keyBytesMax`.
+    /// Counts the live keys in a range, stopping after `limit` rows or `keyBytesMax` bytes of keys.
     ///
-    /// Deleted keys have rows as well, until they are compacted.
+    /// Deleted keys count toward the limits, because they have rows until they are compacted.
     ///
-    /// - Returns: with the key of the last row if a limit ended the count.
+    /// - Returns: the count, and the last row's key if a limit was reached.
     public func countLive(
         from key: UnsafeRawBufferPointer, to end: RangeEnd, limit: Int, keyBytesMax: Int = .max
     ) throws(StorageError) -> (count: Int, lastKey: [UInt8]?) {
@@ -244,15 +242,14 @@ public final class KeyReader {
         return (count, nil)
     }
 
-    /// What a scan of the key index has to bring along.
+    /// The columns that a scan of the key index returns.
     ///
-    /// Deleted keys come too: to pass over millions of them takes long, and whoever steps can pause.
+    /// Deleted keys are returned too: skipping millions of them inside SQLite would keep the caller from pausing.
     enum Shape: Int {
-        /// Records alone.
         case records
-        /// The values of keys that exist now.
+        /// Records, and the values of live keys.
         case values
-        /// The lengths of these values.
+        /// Records, and the value lengths of live keys.
         case lengths
     }
 
@@ -273,7 +270,7 @@ public final class KeyReader {
             statement = prepared
         } else {
             let columns = "cur.key, cur.rev, cur.crev, cur.ver, cur.lease"
-            // Deleted keys have none: their changes are not looked for.
+            // Deleted keys have no value, so the lookup in `log` is skipped for them.
             let joined =
                 """
                 LEFT JOIN log ON log.rev = \
@@ -295,7 +292,7 @@ public final class KeyReader {
         return statement
     }
 
-    /// The statement that walks all changes from a place on, in order, ready to step.
+    /// The statement that scans all changes from `revision` on, in order, ready to step.
     func changes(from revision: PackedRevision) throws(StorageError) -> Statement {
         let statement: Statement
         if let eventScan {
@@ -309,14 +306,13 @@ public final class KeyReader {
         return statement
     }
 
-    /// The change of a key that was the newest at a place in history; raw value 0 if there was none.
+    /// The revision of a key's newest change at or before `position`; raw value 0 if there is none.
     ///
-    /// It takes a lookup for each change since then, of which there may be millions.
+    /// This takes one lookup for each later change of the key, of which there may be millions.
     ///
     /// - Parameters:
-    ///   - newest: The key's newest change, or the one at which a search for the same place was given up.
-    ///   - budget: Once the reader is past it, the search is given up: the result is a change after `position`. It passes
-    ///     one change at least.
+    ///   - newest: The key's newest change, or the result of an earlier search that ran out of budget.
+    ///   - budget: If it runs out, the search returns a revision after `position`, having skipped at least one change.
     public func revision(
         of newest: PackedRevision, asOf position: PackedRevision, until budget: ReadBudget
     ) throws(StorageError) -> PackedRevision {
@@ -334,7 +330,7 @@ public final class KeyReader {
 }
 
 extension KeyRecord {
-    /// Reads the columns `rev`, `crev`, `ver` and `lease` of a row, which stand in this order.
+    /// Reads the consecutive columns `rev`, `crev`, `ver` and `lease` of a row.
     @inline(__always)
     init(_ row: Statement, from column: Int32) {
         self.init(at: PackedRevision(rawValue: row.integer(column)), row, from: column + 1)

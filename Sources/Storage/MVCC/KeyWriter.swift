@@ -4,10 +4,10 @@
 
 /// Writes keys on the one writer connection; confined to the replica loop.
 ///
-/// With SQLite's journal off a failing statement leaves what it wrote: callers validate a request before
-/// its first write, and on any error here throw the whole batch away.
+/// SQLite's journal is off, so a failed statement is not rolled back. Callers validate a request before its first
+/// write, and discard the whole batch on any error.
 public final class KeyWriter {
-    /// Reads on the same connection: they see the writes of the open transaction.
+    /// A reader on the same connection, which sees the writes of the open transaction.
     public let reader: KeyReader
     let encoder: ValueEncoder
     private let insertLog: Statement
@@ -23,7 +23,7 @@ public final class KeyWriter {
     /// Values below this length stay plain: reading a base would cost more than it saves.
     public static let encodedBytesMin = 2048
 
-    /// Reads where the history stands.
+    /// Prepares the statements and reads the current revision.
     ///
     /// - Parameter encodedBytesMin: lower in tests and in the simulator only.
     public init(connection: Connection, encodedBytesMin: Int = KeyWriter.encodedBytesMin)
@@ -47,14 +47,14 @@ public final class KeyWriter {
         revision = try reader.currentRevision()
     }
 
-    /// The revision that the open request's changes carry.
+    /// The revision that the current request's changes get.
     public var nextRevision: Int64 { revision + 1 }
-    /// Whether the open request has changed anything yet.
+    /// Whether the current request has changed anything yet.
     public var hasChanges: Bool { changesInRequest > 0 }
-    /// How many changes the open request has made.
+    /// The number of changes that the current request has made.
     public var changeCount: Int { Int(changesInRequest) }
 
-    /// Ends a request: if it changed anything, the store is one revision further (G2).
+    /// Finishes a request, and increments the revision if the request changed anything (G2).
     public func finishRequest() {
         if changesInRequest > 0 { revision += 1 }
         changesInRequest = 0
@@ -70,7 +70,7 @@ public final class KeyWriter {
 
     /// Stores a value (P1); returns the key's new record and its former one, which may be a tombstone.
     ///
-    /// What the key was is found on the way to its row: callers need not look before.
+    /// The UPDATE itself captures the former record, so callers need no separate lookup.
     public func put(
         _ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: Int64
     ) throws(StorageError) -> (record: KeyRecord, former: KeyRecord?) {
@@ -100,7 +100,7 @@ public final class KeyWriter {
         return (record, former)
     }
 
-    /// Makes a put's record of the row of a key, if there is one; returns what it was.
+    /// Applies a put to the key's row in `cur`; returns the former record, or nil if the key has no row.
     private func update(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord
     ) throws(StorageError) -> KeyRecord? {
@@ -128,9 +128,9 @@ public final class KeyWriter {
         try insertKey.run()
     }
 
-    /// Deletes a live key; returns the place of the tombstone.
+    /// Deletes a live key; returns the revision of the tombstone.
     ///
-    /// - Parameter current: what `reader.record(of:)` says of the key now.
+    /// - Parameter current: the key's current record, from `reader.record(of:)`.
     public func delete(
         _ key: UnsafeRawBufferPointer, replacing current: KeyRecord
     ) throws(StorageError) -> PackedRevision {

@@ -1,15 +1,15 @@
-// LeaseCursor.swift: all leases some at a time, in the order in which etcd's files have them.
-// Belongs here: that order, and going on. Never here: one lease (SmallTables.swift).
-// Source: etcd's bucket `lease`: ids are unsigned there, so that negative ones come last.
+// LeaseCursor.swift: reads all leases in batches, in the order in which etcd stores them.
+// Belongs here: that order, and resuming the scan. Never here: access to single leases (SmallTables.swift).
+// Source: etcd's bucket `lease`, where IDs sort as unsigned, so that negative IDs come last.
 
-/// A pass over table `lease` by unsigned id; no statement is under way between two calls.
+/// Iterates over the table `lease` by unsigned ID; no statement is active between calls.
 public final class LeaseCursor {
     private let statement: Statement
-    /// The last id that was read; nil before the first, and before the first negative one.
+    /// The last ID read; nil at the start of the non-negative IDs, and again at the start of the negative ones.
     private var last: Int64?
     private var isNegative = false
 
-    /// Begins with the least unsigned id.
+    /// Starts at the lowest unsigned ID.
     public init(connection: Connection) {
         statement = connection.statement(
             """
@@ -17,7 +17,7 @@ public final class LeaseCursor {
             """)
     }
 
-    /// The next leases, at most `limit`; none at the end.
+    /// Returns up to `limit` more leases; empty at the end.
     public func next(limit: Int) throws(StorageError) -> [LeaseRow] {
         let rows = try read(limit)
         guard rows.isEmpty, !isNegative else { return rows }

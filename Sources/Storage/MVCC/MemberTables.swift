@@ -1,31 +1,30 @@
-// MemberTables.swift: who is a member, and who was one.
-// Belongs here: rows and one statement each. Never here: which changes are allowed (Member/StateMachine).
+// MemberTables.swift: the tables of current and removed members.
+// Belongs here: rows and their SQL statements. Never here: which changes are allowed (Member/StateMachine).
 // Source: Rules.md K1, K5. Invariant: no id is in both tables.
 
 /// A stored member.
 public struct MemberRow: Equatable, Sendable {
-    /// Whether and how a member votes.
+    /// A member's role in the Raft group.
     public enum Role: Int64, Sendable {
-        /// It votes.
         case voter = 0
-        /// It gets the log and does not vote, until somebody promotes it.
+        /// Receives the log but does not vote until it is explicitly promoted.
         case learner = 1
-        /// A learner that the leader promotes once it has caught up: it is to be a voter, and has no data yet.
+        /// A future voter without data yet: a learner that the leader promotes automatically once it has caught up.
         case joining = 2
     }
 
     /// The member's id.
     public var id: UInt64
-    /// Its name; empty until it has started once.
+    /// The member's name; empty until its first start.
     public var name: String
     /// URLs for other members.
     public var peerURLs: [String]
-    /// URLs for clients; empty until it has started once.
+    /// URLs for clients; empty until the member's first start.
     public var clientURLs: [String]
-    /// Whether and how it votes.
+    /// The member's role in the Raft group.
     public var role: Role
 
-    /// A member of the cluster.
+    /// Creates a member with any role.
     public init(
         id: UInt64, name: String, peerURLs: [String], clientURLs: [String], role: Role
     ) {
@@ -36,7 +35,7 @@ public struct MemberRow: Equatable, Sendable {
         self.role = role
     }
 
-    /// A member of the cluster that votes, or does not.
+    /// Creates a voter or a learner.
     public init(
         id: UInt64, name: String, peerURLs: [String], clientURLs: [String], isLearner: Bool
     ) {
@@ -45,7 +44,7 @@ public struct MemberRow: Equatable, Sendable {
             role: isLearner ? .learner : .voter)
     }
 
-    /// Whether it does not vote.
+    /// Whether the member does not vote, which includes the role `joining`.
     public var isLearner: Bool { role != .voter }
 }
 
@@ -55,7 +54,7 @@ public struct MemberTable {
     private let replace: Statement
     private let delete: Statement
 
-    /// The statements on a connection.
+    /// Prepares the statements on `connection`.
     public init(connection: Connection) {
         selectAll = connection.statement(
             "SELECT id, name, peer_urls, client_urls, learner FROM member")
@@ -78,11 +77,11 @@ public struct MemberTable {
                     peerURLs: Self.list(selectAll.text(2)),
                     clientURLs: Self.list(selectAll.text(3)), role: role))
         }
-        // The table orders by signed id.
+        // SQLite orders the IDs as signed integers, so sort them again as unsigned.
         return rows.sorted { $0.id < $1.id }
     }
 
-    /// Adds a member or rewrites it.
+    /// Inserts or replaces a member.
     public func set(_ row: MemberRow) throws(StorageError) {
         replace.bind(1, Int64(bitPattern: row.id))
         replace.bind(2, row.name)
@@ -92,7 +91,7 @@ public struct MemberTable {
         try replace.run()
     }
 
-    /// Removes a member; missing is no error.
+    /// Removes a member, if it exists.
     public func remove(_ id: UInt64) throws(StorageError) {
         delete.bind(1, Int64(bitPattern: id))
         try delete.run()
@@ -103,20 +102,20 @@ public struct MemberTable {
     }
 }
 
-/// Table `removed_member`: ids that never come back (K5).
+/// Table `removed_member`: member IDs that must never be reused (K5).
 public struct RemovedMemberTable {
     private let select: Statement
     private let selectAll: Statement
     private let insert: Statement
 
-    /// The statements on a connection; the tables must exist by their first use (`Schema.isCurrent`).
+    /// Prepares the statements; the table must exist before their first use (`Schema.isCurrent`).
     public init(connection: Connection) {
         select = connection.statement("SELECT 1 FROM removed_member WHERE id = ?")
         selectAll = connection.statement("SELECT id FROM removed_member ORDER BY id")
         insert = connection.statement("INSERT OR IGNORE INTO removed_member VALUES(?)")
     }
 
-    /// All ids that were removed from a store that may lack the table: nobody was, before an upgrade has made it.
+    /// All removed IDs; empty if the store is from an older release and lacks the table.
     public static func all(on connection: Connection) throws(StorageError) -> [UInt64] {
         guard try Schema.hasTable("removed_member", on: connection) else { return [] }
         return try RemovedMemberTable(connection: connection).all()
@@ -130,14 +129,14 @@ public struct RemovedMemberTable {
         return ids
     }
 
-    /// Whether a member of this id was removed.
+    /// Whether the member with this ID was removed.
     public func contains(_ id: UInt64) throws(StorageError) -> Bool {
         defer { select.reset() }
         select.bind(1, Int64(bitPattern: id))
         return try select.step()
     }
 
-    /// Notes an id that is not to come back; noted already is no error.
+    /// Records an ID as removed; idempotent.
     public func add(_ id: UInt64) throws(StorageError) {
         insert.bind(1, Int64(bitPattern: id))
         try insert.run()

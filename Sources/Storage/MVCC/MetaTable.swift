@@ -1,11 +1,11 @@
 // MetaTable.swift: the few values that belong to the store as a whole.
-// Belongs here: names and access. Never here: what follows from a value.
+// Belongs here: their names and accessors. Never here: interpreting the values.
 
-/// Integers and bytes by name, in table `meta`; on the writer's connection or a reader's.
+/// Named integers and blobs in the table `meta`; usable on the writer's or a reader's connection.
 public struct MetaTable {
-    /// What is stored.
+    /// The names of the rows.
     public enum Name: String, Sendable {
-        /// What a release has to know to read the tables (`FormatTable`).
+        /// The format that a release must support to read the tables, as encoded by `FormatTable`.
         case formatVersion = "format"
         /// The lower format to which values are being converted; absent otherwise.
         case formatTarget = "format_target"
@@ -15,46 +15,46 @@ public struct MetaTable {
         case formatUndecided = "format_undecided"
         /// The compacted main revision; absent on a store never compacted (Rules.md C2).
         case compacted
-        /// First packed revision that the running compaction has yet to look at; absent when none runs.
+        /// The first packed revision that the running compaction has not finished; absent if none is running.
         case compactionCursor = "compaction_cursor"
-        /// What the last compaction has hashed (`CompactionHash`); absent if it could not.
+        /// The `CompactionHash` of the last compaction; absent if it could not be computed.
         case compactionHash = "compaction_hash"
-        /// Present while the NOSPACE alarm was raised by a full disk, which then also clears it.
+        /// Present if a full disk raised the NOSPACE alarm, which is then cleared automatically once space is free.
         case diskAlarm = "disk_alarm"
-        /// The same for one that the quota raised.
+        /// Like `diskAlarm`, for a NOSPACE alarm that the quota raised.
         case quotaAlarm = "quota_alarm"
         /// Cluster id, as a bit pattern.
         case clusterID = "cluster"
-        /// A number that the first leader drew, as a bit pattern: it tells this cluster from another that the same
-        /// flags began; absent until there was a leader.
+        /// The cluster's random incarnation, as a bit pattern; absent until the first leader has chosen it.
         case incarnation
         /// The Raft index at which an in-place migration continued etcd's log; absent in other clusters.
         case migratedIndex = "migrated_index"
-        /// The Raft term at that index.
+        /// The Raft term at `migratedIndex`.
         case migratedTerm = "migrated_term"
         /// The timeline from which a restore or a recovery made this cluster, as a bit pattern.
         case parentTimeline = "parent_timeline"
-        /// The revision at which it left that timeline.
+        /// The revision at which this cluster branched from `parentTimeline`.
         case parentRevision = "parent_revision"
-        /// The last revision that an ancestor's restore or rollback may have followed; absent if there was none.
+        /// An upper bound on the revision at which an ancestor timeline was restored or rolled back; absent if none
+        /// was.
         case earlierRestoredRevision = "earlier_restored_revision"
         /// The jumps of the clock that make recorded times uncertain (`ClockJumpList`); absent if there are none.
         case clockJumps = "clock_jumps"
-        /// Where the continuous backup is written, and what operators have asked of it; encoded by the server.
+        /// The continuous backup's destination and operators' requests for it, encoded by the server.
         case archive
-        /// The current revision of a store whose newest change is older: a restore raised it.
+        /// A lower bound on the current revision, set by a restore that raised it above the newest change.
         case revisionFloor = "revision_floor"
-        /// Who votes in the Raft group, encoded by the server; absent until a membership changes.
+        /// The Raft configuration, encoded by the server; absent until the first membership change.
         case membership
-        /// How many members there are to be, where they organise themselves; absent for any number.
+        /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"
-        /// Tells what was declared last from what was before (`DeclareMembersRequest`).
+        /// Orders declarations of the desired size, so that stale ones are detected (`DeclareMembersRequest`).
         case declaredVersion = "declared_version"
-        /// The number of the StatefulSet's first pod, plus one; 0 where no StatefulSet said it.
+        /// The ordinal of the StatefulSet's first pod, plus one; 0 if the size did not come from a StatefulSet.
         case declaredPodsStart = "declared_pods_start"
-        /// 1 while calls are checked against users and roles; absent otherwise.
+        /// 1 while authentication is enabled; absent otherwise.
         case authEnabled = "auth_enabled"
-        /// Counts changes of users, roles and permissions; absent stands for 1 (Rules.md A2).
+        /// Counts changes to users, roles and permissions; absent means 1 (Rules.md A2).
         case authRevision = "auth_revision"
     }
 
@@ -62,7 +62,7 @@ public struct MetaTable {
     private let replace: Statement
     private let delete: Statement
 
-    /// The statements on a connection; `meta` must exist by their first use.
+    /// Prepares the statements; `meta` must exist before their first use.
     public init(connection: Connection) {
         select = connection.statement("SELECT value FROM meta WHERE name = ?")
         replace = connection.statement("INSERT OR REPLACE INTO meta VALUES(?, ?)")
@@ -97,7 +97,7 @@ public struct MetaTable {
         try replace.run()
     }
 
-    /// Removes a value; absent is no error.
+    /// Removes a value, if it exists.
     public func remove(_ name: Name) throws(StorageError) {
         delete.bind(1, name.rawValue)
         try delete.run()

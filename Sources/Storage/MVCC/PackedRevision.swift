@@ -1,14 +1,13 @@
-// PackedRevision.swift: where a change stands in the history: main revision and order inside the request.
+// PackedRevision.swift: a change's main revision and sub-revision, packed into one integer.
 // Belongs here: packing. Never here: which revision comes next (KeyWriter.swift).
 // Source: Rules.md S2 (sub-revision); one integer key keeps the log table a plain rowid table.
 
-/// The place of one change: main revision in the high 43 bits, order inside the request in the low 20.
+/// The position of a change in the history: main revision in the high 43 bits, sub-revision in the low 20.
 ///
-/// Packed values order as (main, sub) does. 0 stands for "none".
+/// Packed values sort like (main, sub) pairs. 0 means "none".
 public struct PackedRevision: Hashable, Comparable, Sendable {
-    /// Bits of the order inside one request.
     package static let subBits: Int64 = 20
-    /// The most changes that one request may make.
+    /// The maximum number of changes in one request.
     public static let changesPerRequestMax = 1 << Int(subBits)
 
     /// The value stored as the rowid of table `log`.
@@ -19,41 +18,41 @@ public struct PackedRevision: Hashable, Comparable, Sendable {
         self.rawValue = rawValue
     }
 
-    /// Packs a main revision and an order below `changesPerRequestMax`.
+    /// Packs a main revision and a sub-revision, which must be below `changesPerRequestMax`.
     public init(main: Int64, sub: Int64 = 0) {
         precondition(main >= 0 && main < 1 << 43, "main revision \(main) is out of range")
         precondition(sub >= 0 && sub < 1 << Self.subBits, "sub-revision \(sub) is out of range")
         rawValue = main << Self.subBits | sub
     }
 
-    /// The greatest place within a main revision.
+    /// The highest packed revision within a main revision.
     public static func last(of main: Int64) -> PackedRevision {
         PackedRevision(main: main, sub: 1 << subBits - 1)
     }
 
     /// The main revision.
     public var main: Int64 { rawValue >> Self.subBits }
-    /// The order inside the request, from 0.
+    /// The sub-revision: the index of the change within its request, from 0.
     public var sub: Int64 { rawValue & (1 << Self.subBits - 1) }
 
-    /// Orders by main revision, then by order inside the request.
+    /// Orders by main revision, then by sub-revision.
     public static func < (left: PackedRevision, right: PackedRevision) -> Bool {
         left.rawValue < right.rawValue
     }
 }
 
-/// What is known of a key's newest change without reading its value.
+/// A key's metadata as of one change, without its value.
 public struct KeyRecord: Equatable, Sendable {
-    /// The newest change.
+    /// The revision of the change.
     public var revision: PackedRevision
-    /// Main revision of the put that began this generation; of a tombstone, of the last generation.
+    /// The main revision at which the key was last created; a tombstone may keep that of the deleted key.
     public var createRevision: Int64
-    /// Puts in this generation; 0 marks a tombstone.
+    /// The number of puts since the key was last created; 0 marks a tombstone.
     public var version: Int64
-    /// The lease the key hangs on, 0 for none.
+    /// The lease to which the key is attached; 0 for none.
     public var lease: Int64
 
-    /// A change with what it makes of its key.
+    /// Creates a record.
     public init(revision: PackedRevision, createRevision: Int64, version: Int64, lease: Int64) {
         self.revision = revision
         self.createRevision = createRevision
@@ -61,10 +60,10 @@ public struct KeyRecord: Equatable, Sendable {
         self.lease = lease
     }
 
-    /// What a key that never was is compared as (Rules.md T8).
+    /// The record that comparisons use for a key that does not exist (Rules.md T8).
     public static let missing = KeyRecord(
         revision: PackedRevision(rawValue: 0), createRevision: 0, version: 0, lease: 0)
 
-    /// Whether the key exists now.
+    /// Whether the key exists, that is, the record is not a tombstone.
     public var isLive: Bool { version > 0 }
 }

@@ -1,43 +1,41 @@
-// RangeCursor.swift: one pass over the keys of a range, now or at an old revision.
+// RangeCursor.swift: a cursor over the keys of a range, at the current or an earlier revision.
 // Belongs here: stepping. Never here: limits, sorting, encoding (Member/Range).
 // Source: Rules.md R3 (key order), R8 (history), R14 (deleted keys are not returned).
 
-/// What a pass brings along of each value.
+/// How much of each value a cursor reads.
 public enum ValueNeed: Sendable {
-    /// Nothing.
     case none
-    /// Its length, without reading it.
+    /// Only the length, which does not require reading the value.
     case length
-    /// All of it.
     case full
 }
 
-/// A pass over a range in ascending key order; its bytes are valid until the next `next()` or `suspend()`.
+/// Iterates over a range in key order; returned bytes are valid until the next `next()` or `suspend()`.
 ///
-/// A cursor uses the reader's prepared statement: one cursor of
-/// a kind at a time on a reader.
+/// Cursors share the reader's prepared statements, so only one per `KeyReader.Shape` and kind of `RangeEnd` may be
+/// open.
 public final class RangeCursor {
     private let reader: KeyReader
     private let statement: Statement
     private let values: ValueNeed
-    // nil reads the newest state; else the last place that counts.
+    // The last revision that is visible; nil to read the newest state.
     private let asOf: PackedRevision?
-    // How far the search has come for what the statement's key was then; nil if none was paused.
+    // Where a paused search through the current key's history resumes; nil if no search is paused.
     private var searchPosition: PackedRevision?
-    // The key at which the pass rests; nil while the statement is under way, or has yet to begin.
+    // The key at which the cursor is suspended; nil while the statement is active or has not started.
     private var suspendedAt: [UInt8]?
     private var oldValue: [UInt8] = []
     private var oldValueCount = 0
     private(set) var isDone = false
     private var rowCount = 0
-    /// The reader's `work` is that many rows behind a pass at most.
+    /// The reader's `work` is updated after this many rows of a scan.
     static let rowsPerCount = 1_024
-    // Where `next` asks whether it may go on.
+    // When this budget runs out, `next` calls `mayContinue` and starts a new one.
     private var budget: ReadBudget
     /// The record of the key under the cursor.
     public private(set) var record = KeyRecord.missing
 
-    /// Begins a pass.
+    /// Opens a cursor before the first key of the range.
     ///
     /// - Parameter revision: a main revision at or after the compacted one, or nil for the newest state.
     public init(
@@ -62,23 +60,23 @@ public final class RangeCursor {
         close()
     }
 
-    /// Ends the pass and frees the statement.
+    /// Closes the cursor and resets its statement.
     public func close() {
         guard !isDone else { return }
         isDone = true
         reader.finish(statement)
     }
 
-    /// Ends the statement between two moves; the next one goes on from here.
+    /// Resets the statement but remembers the position, from which the next move continues.
     ///
-    /// To be called within the transaction in which that one follows: it needs the same state.
+    /// The next move must be in the same transaction, because it needs the same state.
     public func suspend() {
         guard !isDone, suspendedAt == nil, statement.hasRow else { return }
         suspendedAt = Array(key)
         reader.finish(statement)
     }
 
-    // Stands at the key again at which the pass rests: a search for what it was may go on there.
+    // Returns to the suspended key itself, because a search through its history may be unfinished.
     private func resume(at suspendedKey: [UInt8]) throws(StorageError) {
         suspendedAt = nil
         suspendedKey.withUnsafeBytes { statement.bind(1, copying: $0) }
@@ -88,7 +86,7 @@ public final class RangeCursor {
     /// The key under the cursor.
     public var key: UnsafeRawBufferPointer { statement.bytes(0) }
 
-    /// Passes the value under the cursor; empty where values were not asked for.
+    /// Passes the value under the cursor to `body`; the value is empty unless `.full` was requested.
     @inline(__always)
     public func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) throws(StorageError)
         -> Result
@@ -100,7 +98,7 @@ public final class RangeCursor {
         return body(try reader.value(statement, 5))
     }
 
-    /// The length of the value under the cursor; 0 where values were not asked for.
+    /// The length of the value under the cursor; 0 if `.none` was requested.
     public var valueCount: Int {
         switch values {
         case .none: 0
@@ -109,11 +107,11 @@ public final class RangeCursor {
         }
     }
 
-    /// What became of a move.
+    /// The result of `move(until:)`.
     public enum Move: Sendable {
         /// The cursor is at the next key.
         case key
-        /// Reading has cost more than it may: the next move goes on from here.
+        /// The budget ran out; the next move continues from here.
         case paused
         /// There are no more keys.
         case end
@@ -121,8 +119,7 @@ public final class RangeCursor {
 
     /// Moves to the next key of the range, however long that takes; false at the end.
     ///
-    /// - Parameter mayContinue: Asked from time to time, also as long as nothing but deleted keys comes, or changes of one
-    ///   key; false ends the pass.
+    /// - Parameter mayContinue: Called periodically, even while skipping deleted keys or history; false ends the scan.
     public func next(while mayContinue: () -> Bool = { true }) throws(StorageError) -> Bool {
         while true {
             switch try move(until: budget) {
@@ -135,15 +132,14 @@ public final class RangeCursor {
         }
     }
 
-    // After some 0.5 ms, or longer if the disk is slow.
+    // About 0.5 ms of reading, or longer if the disk is slow.
     private static func newBudget(for reader: KeyReader) -> ReadBudget {
         ReadBudget(of: reader, work: 20_000, pageLoads: 10)
     }
 
-    /// Moves to the next key of the range, or a part of the way: past deleted keys, and at an old revision past all
-    /// changes of keys since then.
+    /// Moves to the next key, or pauses while skipping deleted keys or changes after the requested revision.
     ///
-    /// - Parameter budget: It pauses once the reader is past that. A pass that has rested gets on all the same.
+    /// - Parameter budget: The cursor pauses once it runs out, but a move after `suspend` always makes progress.
     public func move(until budget: ReadBudget) throws(StorageError) -> Move {
         precondition(!isDone, "a finished cursor was moved")
         if let suspendedAt {
@@ -177,7 +173,7 @@ public final class RangeCursor {
         return .paused
     }
 
-    // The next row of the key index, which may be a deleted key's; false at the end of the pass.
+    // Steps to the next row of the key index, which may be a deleted key's; false at the end of the range.
     private func stepToRow() throws(StorageError) -> Bool {
         guard try statement.step() else {
             close()
@@ -190,11 +186,11 @@ public final class RangeCursor {
 
     private var newestRecord: KeyRecord { KeyRecord(statement, from: 1) }
 
-    // Takes over the change that counted then; false if the key did not exist.
+    // Loads the key's version at `historical`; returns false if the key did not exist then.
     private func load(_ historical: PackedRevision) throws(StorageError) -> Bool {
         guard historical.rawValue != 0 else { return false }
         if historical.rawValue == statement.integer(1) {
-            // Most keys have not changed since: the key index has all but the value.
+            // Most keys have not changed since that revision, so the key index has everything except the value.
             record = newestRecord
             guard record.isLive else { return false }
             if case .none = values { return true }

@@ -1,9 +1,8 @@
-// ReadBudget.swift: how far a piece of reading goes before others have their turn.
-// Belongs here: comparing it with what was read. Never here: how long a piece may be (Member, Services).
+// ReadBudget.swift: limits how much a reader does before it yields to other work.
+// Belongs here: checking a budget. Never here: choosing its size (Member, Services).
 
-/// What one reader may read until it pauses.
+/// The amount that a reader may read before it pauses.
 public struct ReadBudget: Sendable {
-    /// There is none.
     static let unbounded = ReadBudget()
 
     fileprivate let work: Int
@@ -14,11 +13,11 @@ public struct ReadBudget: Sendable {
         pageLoads = .max
     }
 
-    /// A bound for what `reader` reads from now on.
+    /// Creates a budget that counts what `reader` reads from now on.
     ///
     /// - Parameters:
-    ///   - work: In steps of `KeyReader.work`.
-    ///   - pageLoads: Pages that have to be read from the database file.
+    ///   - work: The allowed cost, in the units of `KeyReader.work`.
+    ///   - pageLoads: The allowed number of page reads from the database file.
     public init(of reader: KeyReader, work: Int, pageLoads: Int) {
         self.work = reader.work + work
         self.pageLoads = reader.connection.pageLoads + pageLoads
@@ -26,7 +25,7 @@ public struct ReadBudget: Sendable {
 }
 
 extension KeyReader {
-    /// Whether reading has cost more than it may.
+    /// Whether this reader has exceeded the budget.
     @inline(__always)
     public func isPast(_ budget: ReadBudget) -> Bool {
         work > budget.work || connection.pageLoads > budget.pageLoads

@@ -1,15 +1,15 @@
-// RunningChecksum.swift: a CRC-32C over bytes whose number is known, so that others can go before them later.
-// Belongs here: continuing and joining. Never here: the CRC itself (CChecksum), which bytes count.
-// Source: RFC 3720 appendix B.4 (polynomial 0x1EDC6F41). A CRC is the remainder of a division: what comes behind
-// multiplies it by a power of x.
+// RunningChecksum.swift: a CRC-32C that tracks its input length, so that it can be appended to another checksum.
+// Belongs here: extending and combining checksums. Never here: the CRC itself (CChecksum), which bytes are hashed.
+// Source: RFC 3720 appendix B.4 (polynomial 0x1EDC6F41). A CRC is the remainder of a polynomial division, so appending
+// n bytes multiplies it by x^(8n).
 
 internal import CChecksum
 
-/// The CRC-32C of some bytes, and how many they are.
+/// The CRC-32C of a byte sequence, and the sequence's length.
 public struct RunningChecksum: Equatable, Sendable {
     /// The finished checksum of all bytes so far.
     public private(set) var value: UInt32
-    /// How many bytes these are.
+    /// The number of bytes hashed so far.
     public private(set) var byteCount: Int64
 
     /// The checksum of no bytes.
@@ -17,29 +17,28 @@ public struct RunningChecksum: Equatable, Sendable {
         self.init(value: 0, byteCount: 0)
     }
 
-    /// One that was kept.
     init(value: UInt32, byteCount: Int64) {
         self.value = value
         self.byteCount = byteCount
     }
 
-    /// Goes on with bytes.
+    /// Appends bytes to the checksum.
     public mutating func add(_ bytes: UnsafeRawBufferPointer) {
         value = martlet_crc32c(value, bytes.baseAddress, bytes.count)
         byteCount += Int64(bytes.count)
     }
 
-    /// Goes on with the bytes of another checksum, which nobody needs to have any more.
+    /// Appends the bytes that `next` covers, without needing the bytes themselves.
     public mutating func add(_ next: RunningChecksum) {
         value = Self.product(value, Self.power(ofBytes: next.byteCount)) ^ next.value
         byteCount += next.byteCount
     }
 
-    // Polynomials have their constant term in the highest bit, as the checksum has.
+    // Polynomials are bit-reflected like the checksum: the constant term is the highest bit.
     private static let one: UInt32 = 1 << 31
     private static let polynomial: UInt32 = 0x82f6_3b78
 
-    /// The remainder of x to the power of eight for each byte.
+    /// x^(8 * count) modulo the CRC polynomial.
     private static func power(ofBytes count: Int64) -> UInt32 {
         var result = one
         var factor = one >> 8
@@ -52,7 +51,7 @@ public struct RunningChecksum: Equatable, Sendable {
         return result
     }
 
-    /// The remainder of the product of two polynomials.
+    /// The product of two polynomials modulo the CRC polynomial.
     private static func product(_ left: UInt32, _ right: UInt32) -> UInt32 {
         var sum: UInt32 = 0
         var shifted = right

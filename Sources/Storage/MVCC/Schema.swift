@@ -1,23 +1,22 @@
-// Schema.swift: the tables, and the format version they stand for.
+// Schema.swift: the table definitions and their format version.
 // Belongs here: DDL and column encodings. Never here: queries.
 // Source: Architecture.md, "Design decisions": `log` and `cur`, and why numbers have a fixed width.
 
 /// The tables of a store.
 ///
-/// `log` is append only: one row a change, `prev` chains the changes of a key, newest first. `cur` is the
-/// key index, holding the newest change of each key, also of deleted keys until they are compacted.
-/// `ver` is biased by `versionBias`, so that SQLite can overwrite a record in place as it grows: a log
-/// entry then holds a few changed bytes instead of half a page.
+/// `log` is append-only, with one row per change; `prev` links each change to the key's previous one. `cur` is the key
+/// index: it holds the newest change of each key, including deleted keys until they are compacted. `ver` is offset by
+/// `versionBias` to keep its encoded width constant, so that SQLite overwrites the record in place and a Raft entry
+/// holds a few changed bytes instead of half a page.
 public enum Schema {
-    /// The row `format` of `meta` in a store of format 1; `FormatTable` has the later ones.
+    /// The value of the row `format` in `meta` for format 1; see `FormatTable` for later formats.
     public static let formatVersion: Int64 = 1
-    /// The version of a store whose calls are checked: releases that knew no users refuse it.
+    /// Replaces `formatVersion` while auth is enabled, so that releases without auth refuse the store.
     public static let formatVersionWithAuth: Int64 = 2
     /// Added to stored versions; a tombstone stores exactly this.
     package static let versionBias: Int64 = 1 << 24
 
-    /// Came after format 1 was in use: a store without them is read as one that removed nobody, and has no
-    /// users and no times.
+    /// Tables that a format 1 store from an older release may lack; a missing table is read as empty.
     private static let laterStatements = [
         "CREATE TABLE IF NOT EXISTS removed_member(id INTEGER PRIMARY KEY)",
         """
@@ -88,32 +87,32 @@ public enum Schema {
         return true
     }
 
-    /// Whether the tables exist, all of them.
+    /// Whether all tables of this release exist.
     ///
-    /// A leader whose tip answers no calls ``create(on:)`` or ``upgrade(on:)``, each in a transaction
-    /// that becomes an entry of its own; followers get the tables as pages.
+    /// If this is false on its tip, the leader calls ``create(on:)`` or ``upgrade(on:)`` in a transaction that becomes
+    /// a separate log entry; followers receive the tables as pages.
     public static func isCurrent(on connection: Connection) throws(StorageError) -> Bool {
         guard try exists(on: connection) else { return false }
         #if SIMULATION
             if try isOfFirstRelease(connection) { return true }
         #endif
-        // The last one of each release that added any.
+        // Check the last table that each release added.
         guard try hasTable("removed_member", on: connection) else { return false }
         guard try hasTable("auth_token", on: connection) else { return false }
         return try hasTable(RevisionTimes.table, on: connection)
     }
 
-    /// Adds the tables that an older release did not make, inside the caller's transaction.
+    /// Adds the tables that a store from an older release lacks, inside the caller's transaction.
     ///
-    /// None of them changes the meaning of another, so the format version stays and the older release
-    /// still reads the store.
+    /// They do not affect the other tables, so the format version is unchanged and older releases can still read the
+    /// store.
     public static func upgrade(on connection: Connection) throws(StorageError) {
         for statement in laterStatements { try connection.execute(statement) }
     }
 
     #if SIMULATION
-        /// Has a new writer act for the first release: it makes later tables for itself alone, in memory, so that none
-        /// gets into the store.
+        /// Makes a new writer simulate the first release: later tables are created as TEMP, so they never reach the
+        /// store.
         package static func actAsFirstRelease(on connection: Connection) throws(StorageError) {
             for statement in laterStatements {
                 try connection.execute(

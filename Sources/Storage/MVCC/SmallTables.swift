@@ -1,5 +1,5 @@
-// SmallTables.swift: leases and alarms, as rows.
-// Belongs here: one statement each. Never here: expiry (Member/Lease), what an alarm forbids (Member/StateMachine),
+// SmallTables.swift: the tables of leases and alarms.
+// Belongs here: rows and statements. Never here: expiry (Member/Lease), what an alarm forbids (Member/StateMachine),
 // members (MemberTables.swift).
 // Source: Rules.md L1, L11, M2.
 
@@ -9,11 +9,11 @@ public struct LeaseRow: Equatable, Sendable {
     public var id: Int64
     /// Granted time to live in seconds.
     public var timeToLive: Int64
-    /// Seconds that were left when the leader last wrote them down; equal to `timeToLive` if never, and 0 if the lease
-    /// has expired and only some of its keys are gone.
+    /// Seconds left at the leader's last lease checkpoint, or `timeToLive` if there was none; 0 if the lease has
+    /// expired but its keys are not all deleted yet.
     public var remaining: Int64
 
-    /// A lease as granted.
+    /// Creates a lease row.
     public init(id: Int64, timeToLive: Int64, remaining: Int64) {
         self.id = id
         self.timeToLive = timeToLive
@@ -27,7 +27,7 @@ public struct LeaseTable {
     private let replace: Statement
     private let delete: Statement
 
-    /// The statements on a connection.
+    /// Prepares the statements on `connection`.
     public init(connection: Connection) {
         selectAll = connection.statement("SELECT id, ttl, remaining FROM lease ORDER BY id")
         replace = connection.statement("INSERT OR REPLACE INTO lease VALUES(?, ?, ?)")
@@ -52,7 +52,7 @@ public struct LeaseTable {
         return rows
     }
 
-    /// Adds a lease or rewrites it.
+    /// Inserts or replaces a lease.
     public func set(_ row: LeaseRow) throws(StorageError) {
         replace.bind(1, row.id)
         replace.bind(2, row.timeToLive)
@@ -60,7 +60,7 @@ public struct LeaseTable {
         try replace.run()
     }
 
-    /// Removes a lease; missing is no error.
+    /// Removes a lease, if it exists.
     public func remove(_ id: Int64) throws(StorageError) {
         delete.bind(1, id)
         try delete.run()
@@ -74,7 +74,7 @@ public struct AlarmRow: Hashable, Sendable {
     /// 1 NOSPACE, 2 CORRUPT.
     public var kind: Int32
 
-    /// An alarm of a member.
+    /// Creates an alarm row.
     public init(member: UInt64, kind: Int32) {
         self.member = member
         self.kind = kind
@@ -87,7 +87,7 @@ public struct AlarmTable {
     private let insert: Statement
     private let delete: Statement
 
-    /// The statements on a connection.
+    /// Prepares the statements on `connection`.
     public init(connection: Connection) {
         selectAll = connection.statement("SELECT member, kind FROM alarm ORDER BY member, kind")
         insert = connection.statement("INSERT OR IGNORE INTO alarm VALUES(?, ?)")
@@ -107,14 +107,14 @@ public struct AlarmTable {
         return rows
     }
 
-    /// Raises an alarm; raised already is no error.
+    /// Raises an alarm; idempotent.
     public func raise(_ row: AlarmRow) throws(StorageError) {
         insert.bind(1, Int64(bitPattern: row.member))
         insert.bind(2, Int64(row.kind))
         try insert.run()
     }
 
-    /// Clears an alarm; not raised is no error.
+    /// Clears an alarm; idempotent.
     public func clear(_ row: AlarmRow) throws(StorageError) {
         delete.bind(1, Int64(bitPattern: row.member))
         delete.bind(2, Int64(row.kind))

@@ -1,11 +1,11 @@
-// StoreCheck.swift: questions about the key tables as a whole, for checking a database or reporting progress.
-// Belongs here: queries that read every row. Never here: what is done about the result (Offline).
+// StoreCheck.swift: full scans of the key tables, for checking a database or reporting progress.
+// Belongs here: queries that read every row. Never here: acting on the results (Offline).
 
-/// Reads the key tables from end to end.
+/// Runs queries that scan the key tables in full.
 public struct StoreCheck {
     private let connection: Connection
 
-    /// The checks on a connection.
+    /// Creates a checker on `connection`.
     public init(connection: Connection) {
         self.connection = connection
     }
@@ -24,10 +24,10 @@ public struct StoreCheck {
             """) ?? 0
     }
 
-    /// Decodes every encoded value; returns how many bases would never be removed.
+    /// Decodes every encoded value; returns the number of leaked bases, which would never be removed.
     ///
-    /// Such a base is used by no change, or is the compacted version of a key that still uses it and is not listed as
-    /// stale.
+    /// A base is leaked if no change uses it, or if its own version is compacted and a key's newest version still uses
+    /// it, but it is not listed as stale.
     ///
     /// - Throws: `corrupt` for a value that cannot be decoded.
     @discardableResult

@@ -1,7 +1,7 @@
-// ByteReader.swift: reading numbers and bytes out of memory that may hold anything.
+// ByteReader.swift: reads integers and bytes from untrusted memory.
 // Belongs here: bounds checks, LEB128. Never here: formats.
 
-/// Walks through bytes without ever leaving them; valid while their owner lives.
+/// A bounds-checked cursor over bytes that it does not own; valid only while their owner is alive.
 struct ByteReader {
     private var position: UnsafeRawPointer
     private let end: UnsafeRawPointer
@@ -11,10 +11,9 @@ struct ByteReader {
         end = start + count
     }
 
-    /// How many bytes are left.
     var remaining: Int { end - position }
 
-    /// A LEB128 number of up to 32 bits, or nil if there is none.
+    /// Reads a LEB128 number of up to 32 bits; nil if it is truncated or overflows.
     @inline(__always)
     mutating func varint() -> UInt32? {
         var value: UInt32 = 0
@@ -30,7 +29,7 @@ struct ByteReader {
         return nil
     }
 
-    /// The next `count` bytes in place, or nil if there are fewer.
+    /// Returns a pointer to the next `count` bytes and skips them; nil if fewer are left.
     @inline(__always)
     mutating func bytes(_ count: Int) -> UnsafeRawPointer? {
         guard count <= end - position else { return nil }
@@ -46,12 +45,12 @@ struct ByteReader {
     }
 }
 
-/// LEB128: seven bits a byte, the lowest first.
+/// LEB128 encoding: seven bits per byte, least significant first.
 enum VarInt {
-    /// The most bytes of a 32-bit number.
+    /// The maximum encoded length of a 32-bit number.
     static let bytesMax = 5
 
-    /// Writes a number; returns the place behind it.
+    /// Writes a number and returns the address after its last byte.
     @inline(__always)
     static func write(
         _ value: UInt32, to output: UnsafeMutableRawPointer

@@ -1,20 +1,15 @@
-// Checkpoint.swift: folding committed pages into the database file, in steps that any one thread
-// may drive.
-// Belongs here: the order of writes and syncs. Never here: the thread, the log (the caller appends
-// the intent).
+// Checkpoint.swift: writes committed pages to the database file, in steps that any single thread can drive.
+// Belongs here: the order of writes and syncs. Never here: the thread, the log (the caller appends the intent).
 // Source: Docs.docc/Pages.md, "Checkpoint" with its crash cases.
 //   announced --intentIsDurable()--> pages --step()--> side --step()--> meta --step()--> done
-// Invariants: nothing is written before the intent is durable; the meta slot is written after
-// everything it promises is; the file is cut only after that. Readers and the writer go on
-// meanwhile.
+// Invariants: nothing is written before the intent is durable; the meta slot is written only after the pages and their
+// checksums are durable; the file is truncated last. Readers and the writer run concurrently.
 
 internal import Glibc
 internal import Synchronization
 
-/// One checkpoint at the state that was committed when it began; confined to the thread that drives
-/// it.
+/// A checkpoint of the state that was committed when it began; confined to the thread that drives it.
 public final class Checkpoint {
-    /// What the next call does.
     private enum Phase: Equatable {
         case announced
         case pages(next: Int)
@@ -34,9 +29,9 @@ public final class Checkpoint {
     /// Pages written since the last sync.
     private var unsyncedPages = 0
     private var hasFailed = false
-    /// The state that the database file stands at afterwards.
+    /// The state that the database file holds once the checkpoint completes.
     public let target: StoreState
-    /// What must be durable in the log before `intentIsDurable` is called.
+    /// The record of pages to be written, which must be durable in the log before `intentIsDurable` is called.
     public let intent: [UInt8]
 
     init(
@@ -55,7 +50,7 @@ public final class Checkpoint {
 
     deinit {
         if phase != .done {
-            // One that was simply given up may have left work undone that nobody knows of.
+            // A checkpoint abandoned midway leaves the file in an unknown state, so later checkpoints must fail.
             if phase != .announced && !hasFailed {
                 store.failCheckpoint(
                     .disk(
@@ -67,29 +62,27 @@ public final class Checkpoint {
         run.deallocate()
     }
 
-    /// How many pages it writes.
+    /// The number of pages that the checkpoint writes.
     public var pageCount: Int { pages.count }
-    /// Whether it is complete: the log up to `target.index` may go.
+    /// Whether the checkpoint is complete, so that the log up to `target.index` can be released.
     public var isDone: Bool { phase == .done }
 
-    /// Allows writing: the intent is durable, and with it every entry up to `target.index`.
+    /// Allows writing to begin; call once the intent, and with it every entry up to `target.index`, is durable.
     public func intentIsDurable() {
         precondition(phase == .announced, "the intent was announced twice")
         phase = .pages(next: 0)
     }
 
-    /// Whether the file system has the space by which the files will grow.
+    /// Whether the file system has enough free space for the files to grow to the target state.
     public func hasSpace() throws(StorageError) -> Bool {
         try store.files.hasSpace(for: target)
     }
 
-    /// Does some of the work, about `pages` pages or one sync; true when the checkpoint is
-    /// complete.
+    /// Writes about `pages` pages or performs one sync; returns true when the checkpoint is complete.
     ///
-    /// - Throws: `disk(.full)` if a write found no space, `corruptPage` if an image that an older
-    ///   reader needs cannot be read: let go of this one and begin another later. Any other
-    ///   failure is final: the store takes no further checkpoint, and what the file holds is mended
-    ///   by redo at the next start. No further step may follow.
+    /// - Throws: `disk(.full)` if a write ran out of space, or `corruptPage` if a page image that an older reader needs
+    ///   cannot be read; drop this checkpoint and begin another later. Any other failure is permanent: the store
+    ///   refuses further checkpoints, and redo repairs the file at the next startup. Do not step after any error.
     public func step(pages limit: Int) throws(StorageError) -> Bool {
         precondition(limit > 0, "a step of \(limit) pages")
         precondition(!hasFailed, "a step after a failure")
@@ -104,9 +97,9 @@ public final class Checkpoint {
         } catch {
             hasFailed = true
             switch error {
-            // Nothing is lost by a disk that is full: a later checkpoint writes these pages again.
+            // A full disk loses no data: a later checkpoint writes these pages again.
             case .disk(.full) where phase != .meta: throw error
-            // Nor by an old image that has gone bad: once its readers are gone it is written over.
+            // A corrupt old image is harmless too: a later checkpoint overwrites it once its readers are gone.
             case .corruptPage: throw error
             default: throw store.failCheckpoint(error)
             }
@@ -134,7 +127,7 @@ public final class Checkpoint {
         if isLast { phase = .side(next: 0) }
     }
 
-    /// Writes neighbouring pages with one call; returns the position after them.
+    /// Writes consecutive pages with one call; returns the position in `pages` after them.
     private func writeRun(from position: Int, end: Int) throws(StorageError) -> Int {
         var count = 0
         let first = pages[position]
@@ -188,7 +181,7 @@ public final class Checkpoint {
     private func finish() throws(StorageError) {
         let files = store.files
         try files.meta.store(target)
-        // Also what an interrupted checkpoint had added to the file: no start cuts that off.
+        // This also removes pages that an interrupted checkpoint appended, which recovery leaves in the file.
         let bytes = UInt64(target.pageCount) << PageLimits.pageShift
         try onDisk { () throws(DiskError) in
             if try files.size() > bytes { try files.cut(to: target.pageCount) }

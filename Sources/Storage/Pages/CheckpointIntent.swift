@@ -1,22 +1,20 @@
-// CheckpointIntent.swift: what a checkpoint is about to write, put into the log before it writes
-// anything.
-// Belongs here: its bytes. Never here: where the log keeps it (WAL/), what recovery does with it
-// (+Apply).
+// CheckpointIntent.swift: the log record that lists a checkpoint's pages before any of them is written.
+// Belongs here: the encoding. Never here: its storage in the log (WAL/), recovery (PageStore+Apply.swift).
 // Source of the layout: Docs.docc/Pages.md, "Intent". Integers are little-endian.
 
 /// The pages that a checkpoint replaces in the database file, with the hashes they will have.
 struct CheckpointIntent: Equatable {
     static let version: UInt8 = 1
-    /// That of one without hashes.
+    /// The version byte of an intent that omits the page hashes.
     static let versionWithoutHashes: UInt8 = 2
 
-    /// The index the file stands at before.
+    /// The log index of the database file before the checkpoint.
     var fromIndex: UInt64
-    /// The state the file stands at afterwards.
+    /// The state of the database file after the checkpoint.
     var state: StoreState
     /// Ascending by page; only pages within `state.pageCount`.
     var pages: [(page: UInt32, hash: UInt64)]
-    /// Whether it names hashes: those of very many pages are left out, or the log could not take it.
+    /// Whether page hashes are included; a very large intent omits them to fit in a log record.
     var hasHashes: Bool
 
     static func == (a: Self, b: Self) -> Bool {
@@ -24,7 +22,6 @@ struct CheckpointIntent: Equatable {
             && a.pages.elementsEqual(b.pages) { $0 == $1 }
     }
 
-    /// The bytes for the log.
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = [hasHashes ? Self.version : Self.versionWithoutHashes]
         bytes.reserveCapacity(80 + pages.count * (hasHashes ? 10 : 2))
@@ -45,7 +42,7 @@ struct CheckpointIntent: Equatable {
         return bytes
     }
 
-    /// Reads the bytes back; nil if they are not an intent.
+    /// Decodes an intent; nil if the bytes are malformed.
     init?(_ payload: [UInt8]) {
         let read = payload.withUnsafeBytes { all -> CheckpointIntent? in
             guard let start = all.baseAddress else { return nil }
@@ -80,14 +77,13 @@ struct CheckpointIntent: Equatable {
         hasHashes = pages.count <= PageLimits.intentHashesMax
     }
 
-    /// Whether this release can read intents of that version.
     static func isKnown(_ version: UInt8) -> Bool {
         version == Self.version || version == versionWithoutHashes
     }
 }
 
 extension StoreState {
-    /// Bytes of a state in the meta file and in intents.
+    /// The encoded size of a state in `db.meta` and in intents.
     static let bytes = 52
 
     func append(to bytes: inout [UInt8]) {
@@ -100,14 +96,14 @@ extension StoreState {
         bytes.append(UInt64(bitPattern: header.packedWord))
     }
 
-    /// The bytes that go ahead of a snapshot's pieces; the layout is that in `db.meta`.
+    /// Encodes the state as in `db.meta`; a snapshot transfer sends this before its chunks.
     public func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         append(to: &bytes)
         return bytes
     }
 
-    /// Reads the bytes back; nil if they are not a state.
+    /// Decodes a state; nil if the bytes are malformed.
     public init?(decoding bytes: [UInt8]) {
         let read = bytes.withUnsafeBytes { all -> StoreState? in
             guard let start = all.baseAddress, all.count == Self.bytes else { return nil }

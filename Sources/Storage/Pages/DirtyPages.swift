@@ -1,24 +1,23 @@
 // DirtyPages.swift: pages with versions that the database file does not have.
-// Belongs here: their list, and what of it a checkpoint takes. Never here: writing them (Checkpoint.swift).
-// Invariant: a page is in the list, and once, if its slot says so. Under the store's gate.
+// Belongs here: the list, and selecting a checkpoint's pages from it. Never here: writing them (Checkpoint.swift).
+// Invariant: a page is listed exactly once if its slot has `isDirty` set. Guarded by the store's lock.
 
-/// What the next checkpoint writes.
+/// The pages that the next checkpoint writes.
 struct DirtyPages {
     private var pages: [UInt32] = []
 
     var count: Int { pages.count }
 
-    /// Lists a page, unless it is.
     mutating func add(_ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>) {
         guard !slot.pointee.isDirty else { return }
         slot.pointee.isDirty = true
         pages.append(page)
     }
 
-    /// Takes the pages that changed up to a state; those that changed again stay listed for the next checkpoint.
+    /// Removes the pages that changed up to `target`; pages that changed again later stay listed for the next
+    /// checkpoint.
     ///
-    /// - Returns: what is to be written, ascending, and pages that were cut off: there is nothing to write of them, but
-    ///   their versions must go.
+    /// - Returns: the pages to write, ascending, and the truncated pages, whose versions only need to be released.
     mutating func take(
         through target: StoreState, _ table: borrowing PageTable
     ) -> (changed: [(page: UInt32, hash: UInt64)], cut: [UInt32]) {

@@ -1,11 +1,9 @@
-// EntryPayload.swift: the bytes of one batch as they stand in the log and go to peers.
-// Belongs here: header, compression. Never here: ranges within a page (PageDiff.swift), log records
-// (WAL/).
+// EntryPayload.swift: the encoding of one batch in the log and on the wire.
+// Belongs here: header, compression. Never here: ranges within a page (PageDiff.swift), log records (WAL/).
 // Source of the layout: Docs.docc/Pages.md, "Entry". Integers are little-endian.
 
 internal import CLZ4
 
-/// The fixed part of an entry.
 struct EntryHeader: Equatable {
     static let bytes = 48
     static let version: UInt8 = 1
@@ -21,7 +19,6 @@ struct EntryHeader: Equatable {
     var databaseHash: UInt64
     var header: StateHeader
 
-    /// Writes the 48 bytes.
     func write(to output: UnsafeMutableRawPointer) {
         output.storeBytes(of: Self.version, as: UInt8.self)
         let flags =
@@ -37,7 +34,7 @@ struct EntryHeader: Equatable {
         (output + 40).storeBytes(of: header.packedWord.littleEndian, as: Int64.self)
     }
 
-    /// Reads and checks the 48 bytes; nil if they are not a header.
+    /// Decodes and validates the header; nil if it is malformed.
     init?(_ reader: inout ByteReader) {
         guard let version = reader.integer(UInt8.self), version == Self.version,
             let flags = reader.integer(UInt8.self),
@@ -71,10 +68,9 @@ struct EntryHeader: Equatable {
 }
 
 extension StateHeader {
-    /// The header of a state that an entry leads to, without applying it; nil if these are not an
-    /// entry's bytes.
+    /// Reads the header of the state that an entry produces, without applying the entry; nil if it is malformed.
     ///
-    /// For watches and metrics of a node that has the entry but not yet the state.
+    /// Used by watches and metrics on a node that has received the entry but not yet applied it.
     public init?(entryPayload: [UInt8]) {
         let found = entryPayload.withUnsafeBytes { bytes -> EntryHeader? in
             guard let start = bytes.baseAddress else { return nil }
@@ -87,7 +83,7 @@ extension StateHeader {
 }
 
 extension PageStore {
-    /// Bytes of the page versions that applying an entry creates; 0 if these are not an entry's bytes.
+    /// The memory in bytes of the page versions that applying an entry creates; 0 if the payload is malformed.
     public static func changedBytes(entryPayload: [UInt8]) -> Int {
         entryPayload.withUnsafeBytes { bytes in
             guard let start = bytes.baseAddress else { return 0 }
@@ -96,13 +92,13 @@ extension PageStore {
         }
     }
 
-    /// Whether an entry is a part of a batch that the next entry continues; its state must never be published.
+    /// Whether the entry's batch continues in the next entry; such an intermediate state must never be published.
     public static func isContinued(entryPayload: [UInt8]) -> Bool {
         entryPayload.count >= EntryHeader.bytes && entryPayload[1] & EntryHeader.continuedFlag != 0
     }
 }
 
-/// Memory that grows to the largest batch and is reused.
+/// A reusable buffer that grows to the size of the largest batch.
 struct EntryBuffer: ~Copyable {
     private(set) var start = UnsafeMutableRawPointer.allocate(byteCount: 1 << 16, alignment: 16)
     private(set) var capacity = 1 << 16
@@ -111,7 +107,7 @@ struct EntryBuffer: ~Copyable {
         start.deallocate()
     }
 
-    /// Makes room for `bytes`, keeping the first `used`.
+    /// Grows the capacity to at least `bytes`, preserving the first `used` bytes.
     mutating func reserve(_ bytes: Int, keeping used: Int) {
         guard bytes > capacity else { return }
         let size = max(bytes, capacity * 2)
@@ -122,11 +118,10 @@ struct EntryBuffer: ~Copyable {
         capacity = size
     }
 
-    /// Values that are compressed or random already are passed over four times as fast.
+    /// Makes LZ4 skip incompressible (already compressed or random) values four times as fast.
     private static let lz4Acceleration: Int32 = 4
 
-    /// The entry of `header` and the first `count` bytes of this buffer, compressed where that
-    /// pays.
+    /// Builds an entry from `header` and the first `count` bytes of this buffer, compressed if that saves space.
     func payload(_ header: EntryHeader, count: Int) -> [UInt8] {
         var header = header
         header.rawBytes = UInt32(count)
@@ -151,12 +146,13 @@ struct EntryBuffer: ~Copyable {
             if !header.isCompressed { body.copyMemory(from: start, byteCount: count) }
             header.write(to: destination)
         }
-        // Entries are counted by their length, so one that compressed well must not keep the larger allocation.
+        // Memory accounting uses an entry's length, so an entry that compressed well must not keep its spare capacity.
         guard payload.capacity > 2 * payload.count + 1024 else { return payload }
         return payload.withUnsafeBytes { Array($0) }
     }
 
-    /// Unpacks the body behind a header; nil if it is not what the header says.
+    /// Returns a reader for the decompressed body; nil if the body is malformed or its length differs from the
+    /// header's.
     mutating func decompress(_ header: EntryHeader, _ reader: inout ByteReader) -> ByteReader? {
         let count = Int(header.rawBytes)
         let stored = reader.remaining

@@ -1,25 +1,24 @@
-// FileClaim.swift: what the database file holds, and who may write it.
-// Belongs here: the rule: one at a time, and nobody after a failure. Never here: writing (Checkpoint.swift,
-// PageStore+Scrub.swift).
+// FileClaim.swift: the state of the database file, and exclusive write access to it.
+// Belongs here: one writer at a time, none after a failure. Never here: I/O (Checkpoint.swift, PageStore+Scrub.swift).
 
 /// The right to write the database file, for a checkpoint or a repair.
 struct FileClaim {
-    /// The state that the file stands at, if no checkpoint is writing it.
+    /// The state of the last completed checkpoint; a running checkpoint may have written newer pages.
     private(set) var base: StoreState
     private(set) var isTaken = false
-    /// A snapshot is under way that a checkpoint would make useless.
+    /// Whether checkpoints are paused, because one would invalidate a snapshot that is being fetched.
     private var areCheckpointsHeld = false
-    /// The first failed write or sync; nothing is tried again.
+    /// The first failed write or sync; every later claim fails with this error.
     private var failure: StorageError?
 
     init(of base: StoreState) {
         self.base = base
     }
 
-    /// Takes it for a checkpoint; false while those are held.
+    /// Claims the file for a checkpoint; returns false while checkpoints are paused.
     ///
-    /// - Parameter isUrgent: whether there can't be a hold any longer.
-    /// - Throws: `busy` while somebody has it; the failure of whoever had it before.
+    /// - Parameter isUrgent: whether to claim the file even if checkpoints are paused.
+    /// - Throws: `busy` if the file is already claimed; the stored error if an earlier write failed.
     mutating func takeForCheckpoint(isUrgent: Bool) throws(StorageError) -> Bool {
         try check()
         guard !areCheckpointsHeld || isUrgent else { return false }
@@ -27,7 +26,7 @@ struct FileClaim {
         return true
     }
 
-    /// Takes it for a repair; throws as for a checkpoint.
+    /// Claims the file for a repair; throws like `takeForCheckpoint`.
     mutating func takeForRepair() throws(StorageError) {
         try check()
         isTaken = true
@@ -38,7 +37,7 @@ struct FileClaim {
         guard !isTaken else { throw .busy(what: "a checkpoint is running") }
     }
 
-    /// A checkpoint has brought the file to a later state, and that is durable.
+    /// Records that a checkpoint has durably advanced the file to `state`.
     mutating func advance(_ state: StoreState) {
         precondition(
             isTaken && state.index > base.index,
@@ -50,7 +49,7 @@ struct FileClaim {
 
     mutating func hold(_ isHeld: Bool) { areCheckpointsHeld = isHeld }
 
-    /// Nobody gets it any more; the error that everybody gets instead.
+    /// Refuses all future claims, and returns the error that they will throw.
     mutating func fail(_ error: StorageError) -> StorageError {
         let latched = failure ?? error.asPermanent
         failure = latched

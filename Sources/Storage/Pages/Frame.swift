@@ -1,33 +1,33 @@
-// Frame.swift: a page buffer with its place among the versions of the page.
+// Frame.swift: a page buffer and its link in the page's version chain.
 // Belongs here: its layout. Never here: which version a reader sees (PageStore+Read.swift).
 
 internal import Synchronization
 
-/// What stands in front of a page's bytes.
+/// The metadata stored in front of a page's bytes in a buffer.
 struct FrameHeader: ~Copyable {
     /// The next older version of the page; readers follow it without a lock.
     let older = Atomic<UnsafeMutableRawPointer?>(nil)
-    /// The log index that wrote these bytes; `Frame.unsealed` until it is known.
+    /// The log index that wrote these bytes; `Frame.unsealed` until the batch is assigned an index.
     let index = Atomic<UInt64>(0)
-    /// Hash of the bytes, once sealed or verified.
+    /// The hash of the bytes; valid once they are encoded, applied or verified.
     var hash: UInt64 = 0
-    /// Guarded by the gate: the epoch in which it was unlinked.
+    /// The reclamation epoch in which the frame was unlinked; guarded by the store's lock.
     var retiredEpoch: UInt64 = 0
-    /// Guarded by the gate: the next in the queue of the retired.
+    /// The next frame in `RetiredQueue`; guarded by the store's lock.
     var next: UnsafeMutableRawPointer?
-    /// The page, counting from 1.
+    /// The 1-based page number.
     var page: UInt32 = 0
-    /// Guarded by the gate: the place in the cache's ring.
+    /// The frame's position in `FrameCache`, or -1 if it is not cached; guarded by the store's lock.
     var ringPosition: Int32 = -1
-    /// 1 if used since the clock's hand last passed.
+    /// The reference bit for clock eviction: 1 if the frame was used since the hand last passed.
     let referenced = Atomic<UInt32>(0)
-    /// Guarded by the gate: the database file holds these bytes, or a checkpoint is writing them.
+    /// Whether the database file holds these bytes, or a checkpoint is writing them; guarded by the store's lock.
     var isInBase = false
 }
 
 /// A reference to a buffer: `FrameHeader`, the bytes of the page, and padding.
 ///
-/// SQLite may read a little past the end of a corrupt page; the padding is for that (trap 6).
+/// The padding is needed because SQLite may read slightly past the end of a corrupt page (Pages.md, trap 6).
 package struct Frame: Equatable {
     static let unsealed = UInt64.max
     static let headerBytes = 64
@@ -53,7 +53,7 @@ package struct Frame: Equatable {
         return Frame(raw)
     }
 
-    /// Marks it as used for the cache's clock, without writing when it already is.
+    /// Sets the reference bit for clock eviction, avoiding the store if it is already set.
     @inline(__always)
     func touch() {
         if header.pointee.referenced.load(ordering: .relaxed) == 0 {

@@ -1,14 +1,13 @@
-// FrameCache.swift: the buffers that hold pages of the file, and which of them goes next.
-// Belongs here: the clock. Never here: which page a buffer is for (PageBuffers.swift), when it is used again.
+// FrameCache.swift: the buffers that cache pages of the database file, and their eviction order.
+// Belongs here: the clock algorithm. Never here: mapping pages to buffers, reusing buffers (PageBuffers.swift).
 
 internal import Synchronization
 
-/// The frames of the cache, in no order.
+/// The unordered set of cached frames.
 struct FrameCache {
-    /// How many there may be.
     var framesMax: Int
     private var frames: [Frame] = []
-    /// Where the clock stands.
+    /// The clock hand: the position in `frames` of the next eviction candidate.
     private var hand = 0
 
     init(bytesMax: Int) {
@@ -33,7 +32,7 @@ struct FrameCache {
         frame.header.pointee.ringPosition = -1
     }
 
-    /// Moves the clock's hand to a frame that nobody used since it last passed; there has to be one at all.
+    /// Advances the clock hand to a frame that was not used since the last sweep; the cache must not be empty.
     mutating func nextVictim() -> Frame {
         var steps = 2 * frames.count
         while true {

@@ -5,17 +5,17 @@
 internal import Glibc
 internal import Synchronization
 
-/// All page buffers of a store; its owner's gate guards it.
+/// The allocator for all page buffers of a store; guarded by the store's lock.
 struct FramePool: ~Copyable {
     private var slabs: [UnsafeMutableRawPointer] = []
-    /// Ready for use, the most recently used last.
+    /// Buffers ready for reuse, the most recently used last.
     private var free: [UnsafeMutableRawPointer] = []
-    /// Never used, or returned to the system: their headers are undefined.
+    /// Buffers that were never used or whose memory was returned to the system; their headers are undefined.
     private var untouched: [UnsafeMutableRawPointer] = []
-    /// How many at the bottom of `free` have not been used since `takeIdle` was called last.
+    /// The number of buffers at the start of `free` that have not been used since the last `takeIdle`.
     private var idleCount = 0
 
-    /// Bytes of the buffers that are in use or ready for it.
+    /// The total size of the buffers that are in use or in `free`.
     var allocatedBytes: Int {
         (slabs.count * PageLimits.slabFrames - untouched.count) * Frame.strideBytes
     }
@@ -24,7 +24,7 @@ struct FramePool: ~Copyable {
         for slab in slabs { slab.deallocate() }
     }
 
-    /// A buffer with undefined bytes.
+    /// Returns a buffer with undefined contents.
     mutating func take(page: UInt32, index: UInt64) -> Frame {
         let frame = free.popLast().map(Frame.init) ?? makeFrame()
         idleCount = min(idleCount, free.count)
@@ -37,7 +37,7 @@ struct FramePool: ~Copyable {
         return frame
     }
 
-    /// Takes back a buffer that no thread can reach.
+    /// Returns a buffer to the pool; no thread may still be able to reach it.
     mutating func recycle(_ frame: Frame) { free.append(frame.raw) }
 
     private mutating func makeFrame() -> Frame {
@@ -57,7 +57,7 @@ struct FramePool: ~Copyable {
         return frame
     }
 
-    /// Hands out the buffers that nobody has needed since the last call, for `release`.
+    /// Removes and returns the buffers that were not used since the last call, to be passed to `release`.
     mutating func takeIdle() -> [UnsafeMutableRawPointer] {
         defer {
             free.removeFirst(idleCount)
@@ -66,9 +66,9 @@ struct FramePool: ~Copyable {
         return Array(free[..<idleCount])
     }
 
-    /// Returns the memory of such buffers to the system, without the gate; they go to `add(released:)` afterwards.
+    /// Returns the memory of idle buffers to the system; call without the lock, then pass them to `add(released:)`.
     ///
-    /// A buffer does not begin on a page of memory, so only runs of neighbors free anything.
+    /// Buffers are not aligned to OS pages, so only runs of adjacent buffers free any memory.
     static func release(_ buffers: inout [UnsafeMutableRawPointer]) {
         buffers.sort(by: >)
         let mask = Int(getpagesize()) - 1
@@ -81,7 +81,7 @@ struct FramePool: ~Copyable {
             }
             let start = (Int(bitPattern: first) + mask) & ~mask
             let count = Int(bitPattern: end) & ~mask - start
-            // If it fails, the memory merely stays.
+            // A failure is harmless: the memory stays resident.
             if count > 0 {
                 madvise(UnsafeMutableRawPointer(bitPattern: start), count, MADV_DONTNEED)
             }

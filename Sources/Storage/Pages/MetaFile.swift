@@ -1,25 +1,23 @@
-// MetaFile.swift: which state the database file stands at, in two slots written by turns.
+// MetaFile.swift: records the state of the database file in two slots that are written alternately.
 // Belongs here: the slots. Never here: when they are written (Checkpoint.swift).
-// Source of the layout: Docs.docc/Pages.md, "db.meta". A crash while one slot is written leaves the
-// other.
+// Source of the layout: Docs.docc/Pages.md, "db.meta". A crash can tear only the slot that is being written.
 
 internal import CChecksum
 
 /// The file `db.meta`; its owner calls it from one thread at a time.
 final class MetaFile: @unchecked Sendable {
-    // @unchecked Sendable: only the one running checkpoint, or opening, writes; see
-    // FileClaim.
+    // @unchecked Sendable: written only while opening or by the single running checkpoint; see FileClaim.
     static let slotStride: UInt64 = 4096
     static let magic: UInt64 = 0x3154_454C_5452_414D
     private static let slotBytes = 24 + StoreState.bytes + 4
 
     private let file: any DiskFile
     private var sequence: UInt64 = 0
-    /// The slot that `load` found to be the newest.
+    /// The bytes of the newest slot that `load` found.
     private var newest: [UInt8] = []
     /// The format of the state in each slot.
     private var formats: [StoreFormat] = [.plain, .plain]
-    /// Why `load` could not read one of the slots, until it is written anew.
+    /// The media error that `load` got for one of the slots; cleared when that slot is rewritten.
     private(set) var failure: DiskError?
 
     init(file: any DiskFile) {
@@ -28,12 +26,12 @@ final class MetaFile: @unchecked Sendable {
 
     var path: String { file.path }
 
-    /// The newest state, or nil if neither slot holds one.
+    /// Returns the newest state, or nil if neither slot is valid.
     ///
-    /// A slot that the medium does not give back counts as torn if the other one is whole. It may have been the newer
-    /// one: whoever builds on the other has to make sure that the log leads on from there.
+    /// A slot with a media error counts as torn if the other slot is valid. The unreadable slot may have been the newer
+    /// one, so the caller must check that the log continues from the returned state.
     ///
-    /// - Throws: `incompatible` if a newer version of this program wrote it.
+    /// - Throws: `incompatible` if a newer version of this program wrote the file.
     func load() throws(StorageError) -> StoreState? {
         var result: StoreState?
         for slot in 0..<UInt64(2) {
@@ -54,11 +52,10 @@ final class MetaFile: @unchecked Sendable {
         return result
     }
 
-    /// Makes what was loaded durable, whatever the last process left in memory; nothing may be built on it before.
+    /// Rewrites and syncs the loaded slot; must be called before anything relies on the loaded state.
     ///
-    /// It may have died between writing the slot and its sync, or on that sync, after which the system holds the
-    /// slot as clean although the disk never got it: so it is written once more, over itself. The other slot is
-    /// still whole if a crash tears this one.
+    /// The previous process may have died before syncing the slot, or its sync may have failed, which leaves the block
+    /// clean in the OS page cache but not on disk. If a crash tears this rewrite, the other slot is still intact.
     func rewriteAndSync() throws(StorageError) {
         guard !newest.isEmpty else { return }
         try onDisk { () throws(DiskError) in
@@ -66,10 +63,10 @@ final class MetaFile: @unchecked Sendable {
         }
     }
 
-    /// Writes the state that was loaded over a slot that could not be read, before anything is built on it.
+    /// Overwrites an unreadable slot with the loaded state; must be called before the store advances from that state.
     ///
-    /// Should the medium give that slot back later, it would count again, and the log and the file have gone another
-    /// way.
+    /// Otherwise the slot could become readable again and take precedence, after the log and file have diverged from
+    /// it.
     func rewriteUnreadableSlot(_ state: StoreState) throws(StorageError) {
         guard failure != nil else { return }
         try store(state)
@@ -98,9 +95,9 @@ final class MetaFile: @unchecked Sendable {
         }
     }
 
-    /// Writes a state into the slot of the older one and makes it durable.
+    /// Durably writes a state over the older slot.
     ///
-    /// A release refuses the file if either slot has a format that it does not know, so a lower one is written to both.
+    /// A release refuses the file if either slot has an unknown format, so a format downgrade is written to both slots.
     func store(_ state: StoreState) throws(StorageError) {
         try write(state)
         if formats.contains(where: { $0 > state.header.format }) { try write(state) }
@@ -121,14 +118,13 @@ final class MetaFile: @unchecked Sendable {
         }
         sequence += 1
         formats[Int(sequence % 2)] = state.header.format
-        // It was this one: the other is the newest that could be read.
+        // Any unreadable slot has now been overwritten, because writes go to the slot that was not loaded.
         failure = nil
     }
 
     private static func offset(of sequence: UInt64) -> UInt64 { sequence % 2 * slotStride }
 
-    /// A slot as a whole block: of one that is written in part the system reads the rest before, which the medium may
-    /// not give back.
+    /// Pads a slot to a whole block; a partial write would make the OS read the rest first, which fails on a bad block.
     private static func block(_ slot: [UInt8]) -> [UInt8] {
         slot + [UInt8](repeating: 0, count: Int(slotStride) - slot.count)
     }

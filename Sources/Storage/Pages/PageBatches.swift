@@ -1,48 +1,43 @@
-// PageBatches.swift: the states from the committed one to the tip, and which pages each of them changed, as long as
-// older versions of them may have to go.
-// Belongs here: the order of batches, and making fewer of them. Never here: versions (PageBuffers.swift).
-// Invariant: committed <= tip, and what is between them are the batches that are not published.
+// PageBatches.swift: the committed state, the tip, and the pages changed by each batch not yet garbage collected.
+// Belongs here: ordering and merging batches. Never here: page versions (PageBuffers.swift).
+// Invariant: committed <= tip, and the batches between them are exactly the unpublished batches.
 
 internal import DequeModule
 
-/// A batch that was sealed or applied and whose older versions are not collected yet; once published, maybe several
-/// in one, with the state of the last.
+/// The resulting state and changed pages of a sealed or applied batch, or of several merged published batches.
 struct PageBatch {
     var state: StoreState
     var pages: [UInt32]
 }
 
-/// Batches whose older versions are not collected: first those that are published, then those of the tip.
+/// The batches whose superseded page versions are not yet collected: published batches first, then unpublished.
 struct PageBatches {
-    /// The newest sealed state.
+    /// The state after the newest batch that was assigned a log index.
     private(set) var tip: StoreState
-    /// The newest published state, also while readers are not admitted yet.
+    /// The newest published state; it also advances during recovery, before readers are admitted.
     private(set) var committed: StoreState
-    /// The most pages that the database had in any state so far.
+    /// The maximum page count of any state so far.
     private(set) var pageCountMax: UInt32
     /// Oldest first.
     private var batches: Deque<PageBatch> = []
-    /// How many are published.
     private(set) var publishedCount = 0
-    /// Batches published since they were last merged, and the pages in them, together.
+    /// The number of batches published since the last merge, plus the number of their pages.
     private var unmerged = 0
 
-    /// Begins at what the database file holds.
     init(from state: StoreState) {
         (tip, committed, pageCountMax) = (state, state, state.pageCount)
     }
 
-    /// The state that the tip has to be.
+    /// The state of the newest unpublished batch, or else the committed state.
     ///
-    /// What is committed may be newer than the newest batch: entries without pages.
+    /// The committed state may be newer than the last batch, because some entries change no pages.
     private var newestState: StoreState {
         publishedCount < batches.count ? batches[batches.count - 1].state : committed
     }
 
-    /// Whether so many were published that fewer should be made of them.
     var needsMerging: Bool { unmerged >= PageLimits.unmergedPagesMax }
 
-    /// Makes a batch the tip.
+    /// Appends a batch and advances the tip to it.
     mutating func append(_ batch: PageBatch) {
         precondition(
             batch.state.index > tip.index,
@@ -52,7 +47,7 @@ struct PageBatches {
         pageCountMax = max(pageCountMax, tip.pageCount)
     }
 
-    /// Publishes the oldest one that is not, if its state is one up to `index`; its pages.
+    /// Publishes the oldest unpublished batch and returns its pages; nil if there is none at or below `index`.
     mutating func publishNext(through index: UInt64) -> [UInt32]? {
         guard publishedCount < batches.count else { return nil }
         let batch = batches[publishedCount]
@@ -63,14 +58,14 @@ struct PageBatches {
         return batch.pages
     }
 
-    /// Has the committed state reach an entry up to which all batches are published: the last ones may have none.
+    /// Advances the committed index past entries that change no pages; all batches up to `index` must be published.
     mutating func advance(_ index: UInt64, term: UInt64) {
         precondition(index >= committed.index, "\(index) is before committed \(committed.index)")
         (committed.index, committed.term) = (index, term)
         if index > tip.index { (tip.index, tip.term) = (index, term) }
     }
 
-    /// Takes back the newest one if it is not published and its state is after `index`; its pages.
+    /// Removes the newest batch and returns its pages; nil unless that batch is unpublished and after `index`.
     mutating func takeNewest(after index: UInt64) -> [UInt32]? {
         guard publishedCount < batches.count, tip.index > index else { return nil }
         let batch = batches.removeLast()
@@ -78,19 +73,20 @@ struct PageBatches {
         return batch.pages
     }
 
-    /// Takes the oldest published one if no reader needs a state before it; its pages.
+    /// Removes the oldest published batch and returns its pages; nil if a reader at `oldest` still needs an older
+    /// state.
     mutating func takeOldest(through oldest: UInt64) -> [UInt32]? {
         guard publishedCount > 0, batches[0].state.index <= oldest else { return nil }
         publishedCount -= 1
         return batches.removeFirst().pages
     }
 
-    /// Makes one batch of published ones that no pin lies between.
+    /// Merges consecutive published batches that no reader's pin separates.
     ///
-    /// Else a slow reader would keep a batch for each entry since its state, and all would be gone through at once when
-    /// it leaves. Merged, they name a page only as often as a version of it has to stay in memory.
+    /// Otherwise a slow reader would retain one batch per entry since its state, all to be processed at once when it
+    /// finishes. After merging, a page is listed only once for each version that must stay in memory.
     ///
-    /// - Parameter pins: the indexes that readers see, ascending.
+    /// - Parameter pins: the log indexes that readers have pinned, ascending.
     mutating func merge(pins: [UInt64]) {
         unmerged = 0
         var pins = pins[...]

@@ -1,20 +1,19 @@
-// PageBuffers.swift: every buffer of a page store: free, a version of a page, the cached image of one, or retired.
-// Belongs here: how they are linked and unlinked. Never here: when (PageStore+Publish.swift), pages' bytes.
-// All of this happens under the store's gate, while readers follow the links without a lock.
-// Invariant: a buffer that was linked is used again only once no reader can be looking at it.
+// PageBuffers.swift: all buffers of a page store: free buffers, page versions, cached file images and retired buffers.
+// Belongs here: how buffers are linked and unlinked. Never here: when (PageStore+Publish.swift), page contents.
+// All changes happen under the store's lock, while readers follow the links without locking.
+// Invariant: an unlinked buffer is retired, and is reused only once no reader can still be accessing it.
 
 internal import Synchronization
 
-/// The buffers of a store.
 struct PageBuffers: ~Copyable {
     private var pool = FramePool()
-    /// Those with pages of the file.
+    /// Clean copies of pages in the database file.
     private var cache: FrameCache
-    /// Unlinked ones in the order of their epochs.
+    /// Unlinked buffers that readers may still be accessing, in epoch order.
     private var retired = RetiredQueue()
-    /// Those in the chains of pages.
+    /// The number of buffers in version chains.
     private(set) var versionCount = 0
-    /// The readers' epoch, which is written on what is unlinked now.
+    /// The current reclamation epoch, recorded in each buffer when it is retired.
     private(set) var epoch = ReaderSlots.firstEpoch
 
     init(cacheBytes: Int) {
@@ -22,31 +21,29 @@ struct PageBuffers: ~Copyable {
     }
 
     var cachedCount: Int { cache.count }
-    /// How many pages of the file there may be.
+    /// The cache's capacity in pages.
     var cachedMax: Int { cache.framesMax }
     var retiredCount: Int { retired.count }
     mutating func resizeCache(to bytes: Int) { cache.framesMax = bytes / PageLimits.pageBytes }
 
-    /// Bytes taken from the system.
     var allocatedBytes: Int { pool.allocatedBytes }
-    /// Bytes of versions, and of what a reader may still look at.
+    /// The memory used by page versions and retired buffers.
     var versionBytes: Int { (versionCount + retired.count) * Frame.strideBytes }
 
-    /// A buffer with undefined bytes, which nobody else can reach.
+    /// Returns an unlinked buffer with undefined contents.
     mutating func take(page: UInt32, index: UInt64) -> Frame {
         pool.take(page: page, index: index)
     }
 
-    /// Takes back a buffer that was not linked.
+    /// Returns a buffer that was never linked to the pool.
     mutating func recycle(_ frame: Frame) { pool.recycle(frame) }
 
-    /// As in `FramePool`.
     mutating func takeIdle() -> [UnsafeMutableRawPointer] { pool.takeIdle() }
     mutating func add(released buffers: [UnsafeMutableRawPointer]) { pool.add(released: buffers) }
 
     private mutating func retire(_ frame: Frame) { retired.append(frame, epoch: epoch) }
 
-    /// Frees what was unlinked before an epoch in which no reader is left.
+    /// Frees the buffers that were retired before `oldest`, the oldest epoch that still has a reader.
     mutating func reclaim(before oldest: UInt64, now epoch: UInt64) {
         self.epoch = epoch
         while let frame = retired.popFirst(before: oldest) { pool.recycle(frame) }
@@ -62,7 +59,7 @@ struct PageBuffers: ~Copyable {
         versionCount += 1
     }
 
-    /// Takes the newest version of a page off.
+    /// Unlinks and retires the newest version of a page.
     mutating func popNewest(_ slot: UnsafeMutablePointer<PageSlot>) {
         guard let newest = slot.pointee.newest else { return }
         slot.pointee.head.store(newest.older?.raw, ordering: .releasing)
@@ -70,7 +67,7 @@ struct PageBuffers: ~Copyable {
         retire(newest)
     }
 
-    /// Hangs what the file holds of a page behind its oldest version.
+    /// Appends the database file's image of a page to its version chain, as the oldest version.
     mutating func linkBaseImage(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
         frame.header.pointee.index.store(
             slot.pointee.baseIndex.load(ordering: .relaxed), ordering: .relaxed)
@@ -91,15 +88,14 @@ struct PageBuffers: ~Copyable {
         kept.header.pointee.older.store(nil, ordering: .releasing)
         while let raw = next {
             let frame = Frame(raw)
-            // Readers on their way down the chain still follow this link; it stays as it is.
+            // Leave the link intact: a reader that is traversing the chain may still follow it.
             next = frame.header.pointee.older.load(ordering: .relaxed)
             versionCount -= 1
             retire(frame)
         }
     }
 
-    /// Retires the versions at or below `limit` that neither a pinned index nor `limit` itself
-    /// sees.
+    /// Retires the versions at or below `limit` that are visible neither at a pinned index nor at `limit`.
     ///
     /// - Parameter pins: the pinned indexes below `limit`, ascending.
     mutating func retireUnpinned(
@@ -120,11 +116,10 @@ struct PageBuffers: ~Copyable {
         }
     }
 
-    /// Lets go of what the last checkpoint made superfluous of a page; false if readers are in the
-    /// way.
+    /// Releases the versions of a page that the last checkpoint made redundant; false if readers still need them.
     ///
     /// - Parameters:
-    ///   - base: what the database file holds.
+    ///   - base: the state of the database file.
     ///   - oldest: the oldest state that a reader has pinned.
     mutating func releaseVersions(
         of page: UInt32, base: StoreState, oldest: UInt64, _ table: borrowing PageTable
@@ -136,8 +131,7 @@ struct PageBuffers: ~Copyable {
         return true
     }
 
-    /// Retires all versions up to `index`: the page was cut off, and no reader of a state that had
-    /// it is left.
+    /// Retires all versions up to `index` of a truncated page, once no reader sees a state that contains the page.
     private mutating func dropVersions(
         _ slot: UnsafeMutablePointer<PageSlot>, through index: UInt64
     ) {
@@ -163,8 +157,7 @@ struct PageBuffers: ~Copyable {
         }
     }
 
-    /// Moves the version that the file holds from the chain to the cache; false if readers are in
-    /// the way.
+    /// Moves the checkpointed version from the chain to the cache; false if older readers still need the chain.
     private mutating func releaseImage(
         _ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64, _ table: borrowing PageTable
     ) -> Bool {
@@ -177,7 +170,7 @@ struct PageBuffers: ~Copyable {
             newer = current
             frame = older
         }
-        // Not in memory: a newer version took its place.
+        // The checkpointed version is no longer in memory: a newer version superseded it.
         guard isHeld, let frame else { return true }
         guard frame.header.pointee.isInBase, frame.index <= oldest else { return false }
         frame.header.pointee.isInBase = false
@@ -193,18 +186,18 @@ struct PageBuffers: ~Copyable {
         return true
     }
 
-    // MARK: images of the file
+    // MARK: cached file images
 
-    /// Makes a buffer the cached image of its page, which has none.
+    /// Makes a buffer the cached image of its page, which must not already have one.
     private mutating func admit(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
         cache.add(frame)
         slot.pointee.clean.store(frame.raw, ordering: .releasing)
     }
 
-    /// Takes a buffer into the cache if the file's image is still the one of `index` and none is
-    /// there.
+    /// Caches a page read from the file, unless it is already cached, may be torn, or has changed on disk since
+    /// `index`.
     ///
-    /// - Returns: nil if it was too late; the buffer is free then.
+    /// - Returns: the buffer, or nil if it was rejected and returned to the pool.
     mutating func install(
         _ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>, expecting index: UInt64
     ) -> Frame? {
@@ -218,7 +211,7 @@ struct PageBuffers: ~Copyable {
         return frame
     }
 
-    /// Takes the cached image of a page out; false if there is none.
+    /// Evicts the cached image of a page; returns false if there is none.
     @discardableResult
     mutating func dropImage(_ slot: UnsafeMutablePointer<PageSlot>) -> Bool {
         guard let raw = slot.pointee.clean.load(ordering: .relaxed) else { return false }
@@ -229,7 +222,6 @@ struct PageBuffers: ~Copyable {
         return true
     }
 
-    /// Takes images out that nobody has used lately, until there is room for another.
     mutating func evictUntilNotFull(_ table: borrowing PageTable) {
         while cache.isFull { evictOne(table) }
     }
@@ -253,7 +245,7 @@ private struct RetiredQueue {
         count += 1
     }
 
-    /// Removes the oldest if it was unlinked before `epoch`.
+    /// Removes the oldest buffer if it was retired before `epoch`.
     mutating func popFirst(before epoch: UInt64) -> Frame? {
         guard let frame = first, frame.header.pointee.retiredEpoch < epoch else { return nil }
         first = frame.header.pointee.next.map { Frame($0) }

@@ -1,27 +1,21 @@
-// PageDiff.swift: the byte ranges in which a page differs from its previous version, and putting
-// them back.
+// PageDiff.swift: encodes and applies the byte ranges in which a page differs from its previous version.
 // Belongs here: one page. Never here: which pages, headers, compression (EntryPayload.swift).
-// Ranges are absolute new bytes, so that applying them twice, or to a torn page, gives the same
-// result.
-// Format: (length, gap, bytes)* 0; length >= 1; gap counts from the end of the range before;
-// numbers are LEB128.
+// Ranges hold the new bytes themselves, so applying them twice, or to a torn page, gives the same result.
+// Format: (length, gap, bytes)* 0; length >= 1; gap counts from the end of the previous range; numbers are LEB128.
 
 internal import Glibc
 
 enum PageDiff {
-    /// The most bytes `encode` writes for one page: every other 9 bytes a range, with its two
-    /// numbers.
+    /// An upper bound on the output of `encode`; the worst case is one range, with its length and gap, every 9 bytes.
     static let bytesMax = PageLimits.pageBytes * 2
-    /// A gap this long costs more than the numbers of another range.
+    /// The shortest run of unchanged bytes that starts a new range; shorter runs are cheaper to include.
     private static let gapMin = 8
-    /// Pages are compared in pieces of this size by the widest instructions, then by words.
+    /// Pages are compared in blocks of this size with `memcmp`, and differing blocks then word by word.
     private static let blockBytes = 256
 
-    /// Writes what changed from `old` to `new`; returns the end of it, `output` itself if nothing
-    /// did.
+    /// Writes the diff from `old` to `new`; returns the end of the output, which is `output` if the pages are equal.
     ///
-    /// Both pages are aligned to 8; nil stands for a page of zeroes. `output` has room for
-    /// `bytesMax`.
+    /// Both pages must be 8-byte aligned; a nil `old` means a page of zeros. `output` must hold `bytesMax` bytes.
     static func encode(
         old: UnsafeRawPointer?, new: UnsafeRawPointer, to output: UnsafeMutableRawPointer
     ) -> UnsafeMutableRawPointer {

@@ -1,5 +1,5 @@
-// PageFiles.swift: the three files of a database: its pages, what each page should be, and the state they stand at.
-// Belongs here: where a page stands in `db`. Never here: when it is written (Checkpoint.swift, PageStore+Scrub.swift).
+// PageFiles.swift: the three files of a database: its pages, their checksums, and the checkpointed state.
+// Belongs here: page offsets in `db`. Never here: when pages are written (Checkpoint.swift, PageStore+Scrub.swift).
 
 /// The files `db`, `db.pages` and `db.meta` of a directory.
 struct PageFiles {
@@ -9,7 +9,6 @@ struct PageFiles {
     let meta: MetaFile
     private let database: any DiskFile
 
-    /// Opens the files, or creates them.
     init(disk: any Disk, directory: String) throws(DiskError) {
         self.disk = disk
         self.directory = directory
@@ -18,15 +17,15 @@ struct PageFiles {
         meta = MetaFile(file: try disk.open("\(directory)/db.meta", create: true))
     }
 
-    /// That of `db`.
+    /// The path of `db`.
     var path: String { database.path }
 
     /// The length of `db` in bytes.
     func size() throws(DiskError) -> UInt64 { try database.size() }
 
-    /// Reads neighbouring pages, the first of which is `page`.
+    /// Reads consecutive pages starting at `page`.
     ///
-    /// What lies behind the end of the file is zeroes, which a checksum then judges.
+    /// Bytes past the end of the file read as zeros; the caller's checksum verification detects missing pages.
     @inline(__always)
     func read(
         from page: UInt32, into buffer: UnsafeMutableRawBufferPointer,
@@ -44,23 +43,21 @@ struct PageFiles {
             as: UInt8.self, repeating: 0)
     }
 
-    /// Writes neighbouring pages, the first of which is `page`.
+    /// Writes consecutive pages starting at `page`.
     func write(_ bytes: UnsafeRawBufferPointer, from page: UInt32) throws(DiskError) {
         try database.write(bytes, at: Self.offset(of: page))
     }
 
-    /// Makes the pages durable that were written.
     func sync() throws(DiskError) { try database.sync() }
 
-    /// Cuts off what `db` has behind its last page.
+    /// Truncates `db` to `pageCount` pages.
     func cut(to pageCount: UInt32) throws(DiskError) {
         try database.truncate(to: UInt64(pageCount) << PageLimits.pageShift)
     }
 
-    /// Makes the names of the files durable.
     func syncDirectory() throws(DiskError) { try disk.syncDirectory(directory) }
 
-    /// Whether the file system has the space by which the files grow until they hold a state.
+    /// Whether the file system has enough free space for the files to grow to `state`.
     func hasSpace(for state: StoreState) throws(StorageError) -> Bool {
         let growth = try state.growth(of: database, side)
         return try onDisk { () throws(DiskError) in try disk.freeBytes(directory) >= growth }

@@ -1,7 +1,7 @@
-// PageHash.swift: 64 bits that stand for the bytes of a page and its place.
-// Belongs here: one function of plain bytes. Never here: where hashes are kept.
-// Each step is a bijection of the lane for a fixed word and of the word for a fixed lane: an error
-// within one aligned word is always found, any other is missed once in 2^64. Not cryptographic.
+// PageHash.swift: a 64-bit checksum of a page's contents and page number.
+// Belongs here: the hash function. Never here: where hashes are stored.
+// Each step is a bijection of the lane for a fixed word and of the word for a fixed lane, so an error within one
+// aligned word is always detected; any other error is missed with probability 2^-64. Not cryptographic.
 
 enum PageHash {
     private static let factor: UInt64 = 0xD6E8_FEB8_6659_FD93
@@ -20,9 +20,9 @@ enum PageHash {
         UInt64(littleEndian: bytes.load(fromByteOffset: offset, as: UInt64.self))
     }
 
-    /// The hash of page `page` with the given content, `PageLimits.pageBytes` aligned to 8.
+    /// Hashes a page; `bytes` must be `PageLimits.pageBytes` long and 8-byte aligned.
     ///
-    /// The page number takes part, so that two exchanged pages change the hash of the database.
+    /// The page number is mixed in, so that swapping two pages changes the hash of the database.
     static func hash(page: UInt32, _ bytes: UnsafeRawPointer) -> UInt64 {
         let pageSalt = UInt64(page) &* 0x9E37_79B9_7F4A_7C15
         var a = seeds.0 ^ pageSalt

@@ -1,26 +1,25 @@
-// PageLimits.swift: every bound of the page store, with the sum that justifies it.
-// Belongs here: constants of the formats and of memory. Never here: what the operator may set
-// (PageStoreOptions).
+// PageLimits.swift: the limits of the page store, each with its rationale.
+// Belongs here: format and memory constants. Never here: operator settings (PageStoreOptions).
 
 /// The bounds of the page store.
 public enum PageLimits {
-    /// Bytes of a database page; larger ones cost 1.4 to 2.2 times more to commit, as measured.
+    /// The size of a database page; larger pages were measured to cost 1.4 to 2.2 times as much to commit.
     public static let pageBytes = 4096
     /// Shift from a byte offset to a page, instead of a division.
     static let pageShift: UInt64 = 12
-    /// The most pages of a database: 1 TiB; the table of them then takes at most 10 GiB, 1 % of it.
+    /// The maximum number of pages in a database: 1 TiB, for which the page table takes 10 GiB, or 1%.
     public static let pagesMax = 1 << 28
-    /// What the page table takes in memory for each page.
+    /// The memory that the page table uses for each page.
     public static let tableBytesPerPage = MemoryLayout<PageSlot>.stride
-    /// The most readers, snapshots and checkpoints at one time: 16 for each of 256 event loops.
+    /// The maximum number of concurrent readers, snapshots and checkpoints: 16 for each of 256 event loops.
     ///
-    /// Each takes a line of 64 bytes.
+    /// Each uses one 64-byte cache line.
     public static let readersMax = 4096
-    /// The most bytes of one entry before compression; a log entry may not be larger either.
+    /// The maximum size of an entry before compression; it also bounds a log entry.
     public static let entryBytesMax = 1 << 26
-    /// The most pages of one entry: 256 MiB of buffers, whatever its bytes claim.
+    /// The maximum number of pages in an entry, so that even a small payload cannot allocate more than 256 MiB.
     public static let entryPagesMax = 1 << 16
-    /// The most pages in one part of a split batch: about 20 ms.
+    /// The maximum number of pages in one part of a split batch: about 20 ms of work.
     static let pagesPerPart = 4096
     /// Pages that are written or encoded between two calls of `PageStore.whileLoading`.
     static let writesPerCall = 512
@@ -28,47 +27,42 @@ public enum PageLimits {
     static let compressBytesMin = 512
     /// Page buffers that are allocated together: a little over 1 MiB.
     static let slabFrames = 256
-    /// Retired buffers that wait for readers before the cache stops taking new pages: 4 MiB.
+    /// The number of retired buffers waiting for readers at which the cache stops admitting pages: 4 MiB.
     static let retiredFramesMax = 1024
-    /// Batches and pages of them that are published before batches are merged: 2 MiB at most, and about a
-    /// millisecond to merge.
+    /// The count of published batches plus their pages that triggers a merge: at most 2 MiB, merged in about 1 ms.
     static let unmergedPagesMax = 1 << 14
-    /// Pages that a checkpoint writes with one call when they are neighbours: 256 KiB.
+    /// The maximum number of consecutive pages that a checkpoint writes with one call: 256 KiB.
     static let runPagesMax = 64
-    /// Pages that a checkpoint writes between two syncs, 4 MiB: the log's own syncs wait behind
-    /// each.
+    /// Pages that a checkpoint writes between two syncs: only 4 MiB, because log syncs wait behind each sync.
     ///
-    /// One of more than 128 MiB writes more of them.
+    /// A checkpoint larger than 128 MiB uses a longer interval, to stay within `pageSyncsMax`.
     static let pagesPerSyncMin = 1024
-    /// The most syncs of `db` in one checkpoint: a slow disk takes seconds for each, and what
-    /// changes meanwhile stays in memory until the end.
+    /// The maximum number of `db` syncs per checkpoint; each can take seconds, while new changes pile up in memory.
     static let pageSyncsMax = 32
-    /// Pages whose hashes an intent names, 4 GiB: 11 MiB of the 16 that a record of the log takes.
+    /// The maximum number of page hashes in an intent: they cover 4 GiB and take 11 MiB of a 16 MiB log record.
     ///
-    /// Of more pages it has the numbers alone, a byte or two each.
+    /// A larger intent lists only the page numbers, at one or two bytes each.
     static let intentHashesMax = 1 << 20
-    /// Failures that are kept for the owner to fetch; later ones of the same burst are dropped.
+    /// The maximum number of failures buffered for `PageStore.takeFailures`; further failures are dropped.
     static let failuresMax = 16
-    /// Page versions in memory above which a slow copy of the database is given up: 256 MiB.
+    /// The memory in page versions above which a slow copy of the database is aborted: 256 MiB.
     public static let copiedOverlayBytesMax = 256 << 20
-    /// Pages read from the file for the writer between two calls of `PageStore.whileLoading`: 50 to 100 ms where the
-    /// system does not have them in memory.
+    /// Pages that the writer reads from the file between two calls of `PageStore.whileLoading`: 50 to 100 ms uncached.
     static let loadsPerCall = 50
-    /// Steps of SQLite's machine between two calls of `PageStore.whileBusy`: about eight short statements.
+    /// SQLite VM steps between two calls of `PageStore.whileBusy`: about eight short statements.
     static let stepsPerBusyCall: Int32 = 256
-    /// Memory of a reader's own cache, used only for page 1 and when the shared one is full.
+    /// The size of a reader's private SQLite cache, used only for page 1 and when the shared cache is full.
     static let readerCacheKiB = 512
-    /// Pages that a store looks at after each publication to check itself, on average; in builds for tests alone.
+    /// The average number of pages that the invariant check visits per publication, in debug and simulation builds.
     static let checkedPagesMax: UInt32 = 64
-    /// The most pages of one piece of a snapshot: 4 MiB unpacked, however few bytes it claims.
+    /// The maximum number of pages in a snapshot chunk, so that no chunk decompresses to more than 4 MiB.
     static let chunkPagesMax = 1024
-    /// Interrupted attempts that a receiver of a snapshot can tell apart; further ones are merged.
+    /// The maximum number of interrupted attempts that a snapshot receiver tracks separately; further ones are merged.
     static let snapshotSegmentsMax = 64
-    /// Corrupt pages that a receiver may name; with more it asks for all pages.
+    /// The maximum number of corrupt pages that a receiver can request by number; beyond that it requests all pages.
     static let snapshotWantedMax = 4096
-    /// Bytes of staged pages after which progress is made durable: that much is sent again at most.
+    /// Bytes of received snapshot pages between two saves of progress; at most this much is resent after a crash.
     static let stagingSaveBytes = 16 << 20
-    /// Records that staging may keep for each page of the database, on average: what was staged for
-    /// an attempt that broke off and came again.
+    /// The average number of staged records allowed per database page; a page is staged again if a retry resends it.
     static let stagedRecordsPerPage = 2
 }

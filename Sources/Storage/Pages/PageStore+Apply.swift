@@ -1,25 +1,20 @@
-// PageStore+Apply.swift: entries made elsewhere, or read back from the log, become pages without
-// SQL.
-// Belongs here: patching, verifying, recovery's end. Never here: which entries are committed.
-// Nothing is changed until the whole entry has been checked: a bad entry leaves the store as it
-// was.
+// PageStore+Apply.swift: applies entries from the leader or the local log directly to pages, without SQL.
+// Belongs here: patching, verification, finishing recovery. Never here: which entries are committed.
+// An entry is fully verified before anything changes, so a bad entry leaves the store unchanged.
 
 internal import Synchronization
 
 extension PageStore {
-    /// Patches the tip with an entry and verifies that the result is what its maker had.
+    /// Applies an entry to the tip and verifies that the result matches the leader's; writer thread only.
     ///
-    /// Writer.
-    ///
-    /// For followers and for redo alike. A writer connection open now must be opened anew (trap
-    /// 11).
-    /// - Throws: `corrupt` if the payload is not an entry or leads to other bytes than it did where
-    ///   it was made; `incompatible` if a newer version made it; `disk` or `corruptPage` if a page it
-    ///   builds on cannot be read, or has changed in memory. The tip is unchanged then.
+    /// Used by followers and by redo. An open writer connection must be reopened afterwards (Pages.md, trap 11).
+    /// - Throws: `corrupt` if the payload is malformed or the resulting database hash differs from the leader's;
+    ///   `incompatible` if a newer version wrote it; `disk` or `corruptPage` if a page that it patches is unreadable or
+    ///   corrupt in memory. The tip is unchanged after an error.
     public func apply(index: UInt64, term: UInt64, payload: [UInt8]) throws(StorageError) {
         precondition(
             index > batches.tip.index, "index \(index) is not after the tip \(batches.tip.index)")
-        // A writer that was opened on an empty store, and then not used, has written page 1.
+        // Opening a writer on an empty store writes page 1, even if the writer is never used.
         if batches.tip.pageCount == 0 { dropPending() }
         precondition(
             !pending.hasChanges && pending.encoded == nil, "applying beneath an open batch")
@@ -64,7 +59,7 @@ extension PageStore {
             guard body.remaining == 0 else { throw Self.malformed(index, "trailing bytes") }
             try removeHashes(after: entry.pageCount, &state.databaseHash)
             if recovery != nil {
-                // Torn pages beneath: the sum is verified once redo has passed the checkpoint.
+                // The underlying pages may be torn, so the hash is verified only once redo has passed the checkpoint.
                 state.databaseHash = entry.databaseHash
             } else if state.databaseHash != entry.databaseHash {
                 try verifyInputPages(of: pages)
@@ -75,9 +70,9 @@ extension PageStore {
         }
     }
 
-    /// Looks whether a page that an entry changes had changed in memory before: then that one alone has to be mended.
+    /// Checks whether a page that an entry patches was already corrupt in memory, so that only that page needs repair.
     ///
-    /// Asked only when an entry has come out wrong, so that others don't cost a hash more for each page.
+    /// Called only after a hash mismatch, to spare normal entries a second hash of each page.
     private func verifyInputPages(of pages: [UInt32]) throws(StorageError) {
         for page in pages where page <= batches.tip.pageCount {
             let old = try bytes(of: page, at: batches.tip.index)
@@ -129,15 +124,12 @@ extension PageStore {
         .corrupt(file: "log", offset: index, reason: "entry \(index): \(reason)")
     }
 
-    /// Ends recovery: what an interrupted checkpoint may have torn must now be whole, and readers
-    /// are admitted.
+    /// Verifies that redo has restored the pages that an interrupted checkpoint may have torn, and admits readers.
     ///
-    /// Call after the last entry that is known to be committed was applied and published; `apply`
-    /// does it too, as soon as an entry lies past the checkpoint. Without an interrupted checkpoint
-    /// it does nothing.
-    /// - Throws: `corruptPage` if a page is not what the checkpoint meant to write, which a crash
-    ///   alone cannot do; `corrupt` if the log ends before the checkpoint. A healthy copy of the
-    ///   database is needed then. Writer.
+    /// Call on the writer thread after applying and publishing the last entry known to be committed. `apply` also does
+    /// this when it reaches an entry past the checkpoint. Does nothing if no checkpoint was interrupted.
+    /// - Throws: `corruptPage` if a page differs from the checkpoint's intent, which a crash alone cannot cause;
+    ///   `corrupt` if the log ends before the checkpoint. Either requires a healthy copy of the database.
     public func finishRecovery() throws(StorageError) {
         guard let recovery else { return }
         guard batches.tip.index >= recovery.state.index else {
@@ -150,7 +142,7 @@ extension PageStore {
     }
 
     private func verifyRecovery(_ intent: CheckpointIntent) throws(StorageError) {
-        // Without hashes the sum proves the same, but names no page.
+        // If the intent has no page hashes, the database hash below detects the same errors but cannot name the page.
         for (page, hash) in intent.pages where intent.hasHashes {
             guard try tipHash(page) == hash else {
                 throw .corruptPage(
@@ -167,7 +159,7 @@ extension PageStore {
             throw .corrupt(
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
-        // Not what lies behind the end: the file may have lost that, and nobody needs it any more.
+        // Pages past the new end stay suspect: they may have been truncated, and are no longer needed.
         withLock { _ in for (page, _) in intent.pages { table[page].pointee.isSuspect = false } }
         endRecovery()
         collect()

@@ -1,18 +1,16 @@
-// PageStore+Checkpoint.swift: what a checkpoint does to versions and to the cache while readers
-// look on.
-// Belongs here: steps under the gate. Never here: writing and syncing files (Checkpoint.swift).
-// Why readers never block: before the file's image of a page changes, the old image hangs in the
-// chain if a reader of an older state may still ask for it; the new one stays in the chain until no
-// such reader is left.
+// PageStore+Checkpoint.swift: how a checkpoint updates page versions and the cache while readers are active.
+// Belongs here: steps under the store's lock. Never here: writing and syncing files (Checkpoint.swift).
+// Readers never block: before a page is overwritten in the file, its old image is linked into the version chain if a
+// reader of an older state may need it. The new version stays in the chain until no such reader is left.
 
 internal import Synchronization
 
 extension PageStore {
     /// Begins a checkpoint at the committed state; any thread, one at a time.
     ///
-    /// Nil if the database file already stands there, if readers are not admitted yet, or while
-    /// checkpoints are held. Let go of a checkpoint that was not begun to be written without harm.
-    /// - Throws: `busy` while another runs; the failure of an earlier checkpoint.
+    /// Returns nil if the database file is already at that state, if readers are not admitted yet, or while checkpoints
+    /// are paused. A checkpoint can safely be dropped until `intentIsDurable` is called.
+    /// - Throws: `busy` while another checkpoint runs; the permanent error of an earlier checkpoint.
     public func beginCheckpoint() throws(StorageError) -> Checkpoint? {
         let claimed = try withLock { (shared) throws(StorageError) -> StoreState? in
             let isUrgent = shared.buffers.versionBytes > options.pinnedBytesMax
@@ -32,13 +30,12 @@ extension PageStore {
             intent: intent.encoded())
     }
 
-    /// Lets no checkpoint begin until `resumeCheckpoints`; any thread.
+    /// Prevents new checkpoints until `resumeCheckpoints`; any thread.
     ///
-    /// For a snapshot that is to mend the file: one that the file has gone past is of no use. To be
-    /// called before the snapshot is asked for, and to be kept up until the process has started anew
-    /// with it. Page versions stay in memory meanwhile; if they take more than
-    /// `PageStoreOptions.pinnedBytesMax`, checkpoints go on, and another snapshot is needed.
-    /// - Returns: false while a checkpoint is still being written; ask again then.
+    /// Used when repairing the file from a snapshot, which is useless once the file is newer than it. Call this before
+    /// requesting the snapshot, and keep checkpoints paused until the restart that installs it. If page versions
+    /// meanwhile exceed `PageStoreOptions.pinnedBytesMax`, checkpoints run anyway and a new snapshot is needed.
+    /// - Returns: false if a checkpoint is still running; call again later.
     public func holdCheckpoints() -> Bool {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return true }
@@ -49,18 +46,18 @@ extension PageStore {
         }
     }
 
-    /// The opposite of `holdCheckpoints`.
+    /// Allows checkpoints again after `holdCheckpoints`.
     public func resumeCheckpoints() {
         withLock { $0.file.hold(false) }
     }
 
-    /// Lets go of the pin, and lists again the pages that were not written, or not for good.
+    /// Releases the checkpoint's pin and file claim, and marks pages that were not durably written as dirty again.
     func endCheckpoint(unfinished: [UInt32], cut: [UInt32]) {
         withLock { shared in
             for page in unfinished {
                 var frame = table[page].pointee.newest
                 while let current = frame {
-                    // It stays in memory, and the next checkpoint writes it again.
+                    // The version stays in memory, and the next checkpoint writes it again.
                     current.header.pointee.isInBase = false
                     frame = current.older
                 }
@@ -72,15 +69,16 @@ extension PageStore {
         }
     }
 
-    /// Ends checkpoints for good, and returns the error that each one throws from now on.
+    /// Disables checkpoints permanently, and returns the error that every later attempt throws.
     @discardableResult
     func failCheckpoint(_ error: StorageError) -> StorageError {
         withLock { $0.file.fail(error) }
     }
 
-    /// Makes the newest version up to the target the image that the file is about to hold.
+    /// Records the newest version up to `target` as the file's image of the page, and returns it for the caller to
+    /// write.
     ///
-    /// The caller has pinned the target: the version stays. It writes the bytes afterwards.
+    /// The caller must have pinned `target`, which keeps the version in memory.
     func replaceImage(_ page: UInt32, target: UInt64) throws(StorageError) -> Frame {
         let slot = table[page]
         try keepOldImage(page, slot, below: target)
@@ -105,15 +103,14 @@ extension PageStore {
         }
     }
 
-    /// Hangs the file's image of a page into the chain, if a reader of a state before `target` will
-    /// need it there.
+    /// Links the file's image of a page into the version chain, if a reader of a state before `target` needs it.
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // Who pinned a state before the image's has what it needs in the chain, or has no such page. After a
-        // checkpoint that came to nothing the file may not even hold that image. A pin before `collectedIndex` is no
-        // reader's: it is about to be taken back, and what it would need may be gone. What is still suspect lay behind
-        // the end when readers were admitted.
+        // Pins below `baseIndex` are ignored: their version is already in the chain, or their state lacks the page (and
+        // after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to be
+        // retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
+        // database when readers were admitted.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
             let first = max(
                 slot.pointee.baseIndex.load(ordering: .relaxed), shared.collectedIndex)
@@ -133,8 +130,7 @@ extension PageStore {
         withLock { $0.buffers.linkBaseImage(frame, slot) }
     }
 
-    /// Keeps the images of pages that the file is about to lose, for readers of states that had
-    /// them.
+    /// Preserves the images of pages that are about to be truncated, for readers of states that contain them.
     func keepCutPages(target: StoreState, from: StoreState) throws(StorageError) {
         guard target.pageCount < from.pageCount else { return }
         readers.enter(readers.checkpoint)
@@ -149,7 +145,7 @@ extension PageStore {
         }
     }
 
-    /// Lets go of versions that the file now holds durably.
+    /// Releases the versions that the file now holds durably.
     func release(_ pages: [UInt32], cut: [UInt32], target: StoreState, from: StoreState) {
         withLock { shared in
             shared.file.advance(target)
@@ -165,7 +161,7 @@ extension PageStore {
             let oldest = readers.oldestPin(atMost: target.index)
             for page in pages { shared.residual.add(page, table[page]) }
             shared.releaseResidual(oldest: oldest, table)
-            // Versions of a reader that left meanwhile are cut by the next collection, which then tries again.
+            // If a reader finished meanwhile, the next `collect` unlinks its versions and must then retry these pages.
             shared.residual.forceRetry()
             shared.reclaim(readers)
         }

@@ -1,20 +1,18 @@
-// PageStore+Connections.swift: SQLite connections on the page store, set up so that its traps stay
-// shut.
+// PageStore+Connections.swift: opens SQLite connections on the page store, configured to avoid SQLite's pitfalls.
 // Belongs here: the pragmas and why. Never here: tables, queries (MVCC/).
-// Source: sqlite.org/pragma.html; the numbers of traps are those of Docs.docc/Pages.md.
+// Source: sqlite.org/pragma.html; "trap N" refers to the numbered pitfalls in Docs.docc/Pages.md, "SQLite's traps".
 
 internal import CSQLite
 internal import Synchronization
 
 extension PageStore {
-    /// Opens the one connection that may write; writer's thread.
+    /// Opens the single writable connection; writer thread only.
     ///
-    /// One for each term of leadership: after `discard` or `apply` it is refused by the page store,
-    /// as its cache no longer holds what the pages are (trap 11). Writing in journal mode OFF has
-    /// no undo within a transaction: on any error ROLLBACK the whole batch (trap 1).
+    /// Open a new one for each leadership term: after `discard` or `apply` its cache is stale, and the store rejects it
+    /// (trap 11). With the journal off there is no partial undo, so ROLLBACK the whole batch on any error (trap 1).
     ///
-    /// - Parameter spills: whether changed pages leave SQLite's cache before COMMIT once it is full, so that a large
-    ///   transaction has one copy of them. Only `discard` undoes such a transaction (trap 2).
+    /// - Parameter spills: whether SQLite writes changed pages to the store before COMMIT when its cache is full, so
+    ///   that a large transaction holds only one copy of them. Only `discard` undoes such a transaction (trap 2).
     public func openWriter(spills: Bool = false) throws(StorageError) -> Connection {
         precondition(recovery == nil, "a writer before recovery is complete")
         let connection = try connect(readOnly: false)
@@ -25,7 +23,7 @@ extension PageStore {
             "page_size = \(PageLimits.pageBytes)", "locking_mode = EXCLUSIVE",
             "journal_mode = OFF",
         ]
-        // Writes page 1 of an empty database: the first batch will carry it.
+        // On an empty database this writes page 1, which becomes part of the first batch.
         if batches.tip.pageCount == 0 { pragmas.append("auto_vacuum = INCREMENTAL") }
         try set(pragmas, on: StoreReader(connection: connection))
         sqlite3_progress_handler(
@@ -38,14 +36,10 @@ extension PageStore {
         return connection
     }
 
-    /// Asks the writer's work to end at its next opportunity (`Connection.isOverdue`).
-    ///
-    /// Writer.
+    /// Asks the writer to stop its current work at the next opportunity (`Connection.isOverdue`); writer thread only.
     public func markOverdue() { readers.writer.pointee.isOverdue = true }
 
-    /// Refuses the writer connection that is open now, for pages are about to change beneath it (trap 11).
-    ///
-    /// Writer.
+    /// Invalidates the open writer connection, whose cached pages are about to go stale (trap 11); writer thread only.
     func invalidateWriter() {
         #if SIMULATION
             if StorageBug.staleCache.isPlanted { return }
@@ -55,14 +49,14 @@ extension PageStore {
 
     /// Opens a connection that reads committed states, for one thread; any thread may open it.
     ///
-    /// - Throws: `recovering` before recovery is complete; `corruptPage` if the first page is.
+    /// - Throws: `recovering` before recovery is complete; `corruptPage` if page 1 is corrupt.
     public func openReader() throws(StorageError) -> StoreReader {
         guard published.isAvailable else {
             throw .recovering
         }
         let connection = try connect(readOnly: true)
         let reader = StoreReader(connection: connection)
-        // Any size of the mapping: it only switches xFetch on, nothing is mapped.
+        // The value of `mmap_size` does not matter: it only enables xFetch, and nothing is mapped.
         try set(
             [
                 "temp_store = MEMORY", "cache_size = -\(PageLimits.readerCacheKiB)",
@@ -71,7 +65,7 @@ extension PageStore {
         return reader
     }
 
-    /// Sets pragmas; some of them read page 1, and an error then says which page is bad.
+    /// Sets pragmas; some read page 1, so the store's detailed error is thrown in preference to SQLite's.
     private func set(_ pragmas: [String], on reader: StoreReader) throws(StorageError) {
         do throws(StorageError) {
             for pragma in pragmas { try reader.connection.execute("PRAGMA \(pragma)") }
@@ -81,7 +75,7 @@ extension PageStore {
     }
 }
 
-/// A reading connection and the state it sees; confined to the thread of its owner.
+/// A read-only connection and the state that it has pinned; confined to its owner's thread.
 public final class StoreReader {
     /// The connection; every transaction on it sees one committed state.
     public let connection: Connection
@@ -93,27 +87,27 @@ public final class StoreReader {
         connection.slot = file.pointee.slot
     }
 
-    /// The state that the open transaction sees, or nil outside of one.
+    /// The state that the open transaction sees, or nil outside a transaction.
     ///
-    /// After BEGIN it is nil until the first statement reads: SQLite begins late.
+    /// It stays nil after BEGIN until the first read, because SQLite defers the transaction's start.
     public var pinned: StoreState? {
         file.pointee.isPinned ? file.pointee.pinned : nil
     }
 
-    /// Lets go of all buffers while nothing is read; the open transaction goes on seeing its state.
+    /// Leaves the reclamation epoch so that retired buffers can be freed; the open transaction keeps its pinned state.
     ///
-    /// It then costs no memory but that of pages changed meanwhile, as a snapshot does. No statement may be under way:
-    /// SQLite looks at buffers as long as one is.
+    /// The reader then retains only old versions of pages that change, as a snapshot does. No statement may be active,
+    /// because an active statement holds pointers into page buffers.
     public func suspend() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.leave(file.pointee.slot) }
     }
 
-    /// The opposite of `suspend`.
+    /// Re-enters the reclamation epoch after `suspend`; call before reading again.
     public func resume() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.enter(file.pointee.slot) }
     }
 
-    /// Whether the open transaction keeps more page versions in memory than `overlayBytesMax`, as
+    /// Whether the open transaction retains more than `overlayBytesMax` of page versions; see
     /// `SnapshotSource.isTooOld`.
     public func isTooOld(overlayBytesMax: Int) -> Bool {
         guard let pinned else { return false }
@@ -122,9 +116,9 @@ public final class StoreReader {
         }
     }
 
-    /// Why the page store failed a statement on this connection, once.
+    /// Returns and clears the page store error that made a statement on this connection fail.
     ///
-    /// SQLite knows only "disk I/O error"; this says which page.
+    /// SQLite reports only a generic error; this error identifies the page.
     public func takeFailure() -> StorageError? {
         let box = file.pointee.failure.takeUnretainedValue()
         defer { box.error = nil }

@@ -1,23 +1,22 @@
-// PageStore+Invariants.swift: what holds after each publication; the order of states in release builds too.
+// PageStore+Invariants.swift: checks run after each publication; release builds check only the order of states.
 // Belongs here: checks. Never here: anything that changes the store.
-// Source: Architecture.md, "Invariants", 1. What concerns one value alone is checked there (PageBatches.swift,
-// FileClaim.swift, PendingPages.swift).
+// Source: Architecture.md, "Invariants", 1. PageBatches, FileClaim and PendingPages check their own local invariants.
 
 internal import Synchronization
 
 extension PageStore {
-    /// Traps if the store is not as it must be between two calls of its writer; under the gate.
+    /// Traps if an invariant is violated; call under the store's lock, between writer operations.
     func checkInvariants(_ shared: borrowing SharedPages) {
         if let violation = orderViolation(shared) { preconditionFailure(violation) }
         #if DEBUG || SIMULATION
-            // Of a large store not each time: that is as cheap as a look at few pages.
+            // Scan a large store less often, so that the average cost stays at `checkedPagesMax` pages.
             let interval = UInt64(batches.pageCountMax / PageLimits.checkedPagesMax + 1)
             guard batches.committed.index % interval == 0 else { return }
             if let violation = pageViolation(shared) { preconditionFailure(violation) }
         #endif
     }
 
-    /// What is wrong with the order of checkpoint, committed state and tip.
+    /// Describes a violation of the order checkpoint <= committed <= tip, or returns nil.
     func orderViolation(_ shared: borrowing SharedPages) -> String? {
         let (committed, tip) = (batches.committed.index, batches.tip.index)
         guard shared.file.base.index <= committed else {
@@ -34,9 +33,9 @@ extension PageStore {
     }
 
     #if DEBUG || SIMULATION
-        /// What a walk over all pages finds wrong.
+        /// Scans all pages and describes the first violated invariant, or returns nil.
         func pageViolation(_ shared: borrowing SharedPages) -> String? {
-            // Their versions have no place yet.
+            // Pending versions have no log index yet, so their order cannot be checked.
             guard !pending.hasChanges, batches.pageCountMax > 0 else { return nil }
             var (versions, images, dirty, residual) = (0, 0, 0, 0)
             for page in 1...batches.pageCountMax {
@@ -69,8 +68,8 @@ extension PageStore {
             return nil
         }
 
-        /// What is wrong with a page of the committed state: what the file lacks has to be listed for the next
-        /// checkpoint, and what the file may have in pieces has to be in memory.
+        /// Checks that a committed page is marked dirty if the file lacks its version, and is in memory if it may be
+        /// torn.
         private func committedViolation(
             _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>,
             _ shared: borrowing SharedPages
@@ -80,7 +79,8 @@ extension PageStore {
                 return recovery == nil && slot.pointee.isSuspect
                     ? "page \(page) may be torn, and is not in memory" : nil
             }
-            // Not by `baseIndex`: a checkpoint that failed has moved it on. One that runs has taken the list.
+            // `baseIndex` is no use here, as a failed checkpoint advances it too. A running checkpoint clears
+            // `isDirty`.
             guard !version.header.pointee.isInBase, !slot.pointee.isDirty, !shared.file.isTaken
             else { return nil }
             return "page \(page): no checkpoint will write version \(version.index)"

@@ -1,19 +1,18 @@
-// PageStore+Offline.swift: a store without a log beside it: making one from a whole database, and folding
-// everything into the file.
-// Belongs here: what only a directory may go through that nobody serves yet. Never here: which directory
-// that is (Offline). A crash in here leaves a directory that must not be used.
+// PageStore+Offline.swift: operations without a log: creating a store from a whole database, and checkpointing it.
+// Belongs here: operations on a directory that is not yet in service. Never here: choosing the directory (Offline/).
+// These operations are not crash-safe: after a crash the directory must not be used.
 
 extension PageStore {
-    /// Makes the files of a store out of a database, in a directory that has none of them yet.
+    /// Creates the store's files from a SQLite database, in a directory that has none of them yet.
     ///
     /// - Parameters:
-    ///   - disk: where the files are.
-    ///   - directory: gets `db`, `db.pages` and `db.meta`; all are durable afterwards.
-    ///   - pageCount: pages of the database.
-    ///   - header: what its tables say.
-    ///   - index: of the log entry that the store stands at afterwards.
-    ///   - term: of that entry.
-    ///   - read: fills the buffer from an offset of the database.
+    ///   - disk: the file system.
+    ///   - directory: receives `db`, `db.pages` and `db.meta`, all durable on return.
+    ///   - pageCount: the number of pages in the database.
+    ///   - header: the state header that matches the database's tables.
+    ///   - index: the log index of the new store's state.
+    ///   - term: the term of the entry at `index`.
+    ///   - read: fills the buffer from the given byte offset of the source database.
     public static func create(
         disk: any Disk, directory: String, pageCount: UInt32, header: StateHeader,
         index: UInt64 = 1, term: UInt64 = 1,
@@ -55,7 +54,7 @@ extension PageStore {
         try onDisk { () throws(DiskError) in try files.syncDirectory() }
     }
 
-    /// Writes everything that is committed into the database file, with no log to fall back on.
+    /// Writes all committed pages to the database file, without logging an intent for crash recovery.
     public func checkpointWithoutLog() throws(StorageError) {
         guard let checkpoint = try beginCheckpoint() else { return }
         checkpoint.intentIsDurable()

@@ -1,22 +1,16 @@
-// PageStore+Open.swift: finding out what a directory holds, and making an empty store where there
-// is none.
-// Belongs here: the order of checks at the start. Never here: redo itself (+Apply), reading the log
-// (WAL/).
-// Decision: an interrupted checkpoint is known by its intent, which the caller takes from the log.
+// PageStore+Open.swift: opens and validates the store in a directory, or creates an empty store.
+// Belongs here: the order of startup checks. Never here: redo (PageStore+Apply.swift), reading the log (WAL/).
+// An interrupted checkpoint is detected by its intent, which the caller reads from the log.
 
 internal import Synchronization
 
 extension PageStore {
     /// Opens the store in a directory that exists, or creates an empty one there.
     ///
-    /// Afterwards the store stands at `checkpointState`: the caller applies and publishes the
-    /// entries of the log after it, then calls `finishRecovery`. If a checkpoint was interrupted
-    /// nothing is served before (`isRecovering`).
-    /// - Parameters: - disk: where the files are. - directory: holds `db`, `db.pages` and
-    ///   `db.meta`. - options: what the operator set. - intent: the newest checkpoint intent in the
-    ///   log, if there is one.
-    /// - Throws: `corrupt` if the files contradict each other, `incompatible` if they are of
-    ///   another format.
+    /// The store starts at `checkpointState`. The caller applies and publishes the later log entries, then calls
+    /// `finishRecovery`. If a checkpoint was interrupted, readers are refused until then (`isRecovering`). Pass the
+    /// log's newest checkpoint intent, if any, as `intent`.
+    /// - Throws: `corrupt` if the files contradict each other, `incompatible` if their format is unsupported.
     public static func open(
         disk: any Disk, directory: String, options: PageStoreOptions = PageStoreOptions(),
         intent: [UInt8]? = nil
@@ -26,7 +20,7 @@ extension PageStore {
         }
         let databaseBytes = try onDisk { () throws(DiskError) in try files.size() }
         let state = try loadState(files, databaseBytes: databaseBytes)
-        // Also for files that were there: who made them may not have come this far.
+        // Sync even if the files existed: the process that created them may have crashed before this point.
         try onDisk { () throws(DiskError) in try files.syncDirectory() }
         do throws(StorageError) {
             let store = PageStore(
@@ -41,7 +35,7 @@ extension PageStore {
         }
     }
 
-    /// The state that the files stand at; those of an empty store are made if there are none.
+    /// Returns the checkpointed state, initializing `db.meta` if the store is new.
     private static func loadState(
         _ files: PageFiles, databaseBytes: UInt64
     ) throws(StorageError) -> StoreState {
@@ -52,14 +46,13 @@ extension PageStore {
         guard databaseBytes == 0 && sideBytes == 0 else {
             throw .corrupt(file: files.meta.path, offset: 0, reason: "neither slot is valid")
         }
-        // Both slots, so that no later one needs space on a disk that may be full.
+        // Allocate both slots now, so that no later write needs space on a full disk.
         try files.meta.store(.empty)
         try files.meta.store(.empty)
         return .empty
     }
 
-    /// The index that the database file of a directory stands at, found without opening the store; 0 if there is
-    /// none.
+    /// The log index of the last checkpoint in a directory, read without opening the store; 0 if there is none.
     public static func storedIndex(
         disk: any Disk, directory: String
     ) throws(StorageError) -> UInt64 {
@@ -78,18 +71,19 @@ extension PageStore {
         return try MetaFile(file: file).load()
     }
 
-    /// Why a slot of `db.meta` can't be read, if the store was opened by the other one; nil once it is written anew.
+    /// The error of an unreadable `db.meta` slot, if the store was opened from the other slot; nil once it is
+    /// rewritten.
     ///
-    /// It may have been the newer one. So if the log does not lead on from `checkpointState`, this is the reason.
+    /// The unreadable slot may have been the newer one, which explains a log that starts after `checkpointState`.
     public var unreadableSlot: StorageError? {
         guard let failure = files.meta.failure else { return nil }
         return .disk(failure)
     }
 
-    /// Writes anew a slot of `db.meta` that could not be read; to be called after recovery and before a checkpoint.
+    /// Rewrites an unreadable slot of `db.meta`; call after recovery and before the first checkpoint.
     ///
-    /// Not a part of opening: whoever only reads may still get everything off a disk that takes no more.
-    /// - Throws: `disk` if the slot can't be written either.
+    /// This is separate from `open` so that read-only tools can still rescue data from a disk that rejects writes.
+    /// - Throws: `disk` if the slot cannot be written either.
     public func rewriteUnreadableSlot() throws(StorageError) {
         try files.meta.rewriteUnreadableSlot(checkpointState)
     }
@@ -104,7 +98,7 @@ extension PageStore {
                 reason: "it is empty, but should have \(size) bytes as of index \(base.index)")
         }
         if let failure = files.meta.failure, recovery == nil, size == 0, databaseBytes > 0 {
-            // That slot may have been the newer one: no checksums tell whether the file is that of the empty store.
+            // The unreadable slot may be the newer one, and an empty state has no checksums to verify the file against.
             throw .disk(failure)
         }
         table.reserve(through: max(pageCount, 1))
@@ -124,15 +118,15 @@ extension PageStore {
             admitReaders()
             return
         }
-        // Nothing is cut off: if redo comes to nothing, the file is all that there is.
+        // Do not truncate yet: if redo fails, the file may be the only remaining copy of the data.
         table.reserve(through: max(recovery.state.pageCount, 1))
         markSuspect(recovery)
     }
 
-    /// Marks what the file may hold in pieces.
+    /// Marks the pages that the interrupted checkpoint may have left torn.
     ///
-    /// That is what the checkpoint was to write, and what it was to cut off: one that was
-    /// interrupted before it may have written there, and redo reads those pages up to the cut.
+    /// Besides the pages it was to write, these include the pages it was to truncate: an earlier interrupted checkpoint
+    /// may have written them, and redo reads them until it reaches the truncating entry.
     private func markSuspect(_ intent: CheckpointIntent) {
         for (page, _) in intent.pages { table[page].pointee.isSuspect = true }
         guard intent.state.pageCount < batches.committed.pageCount else { return }
@@ -141,16 +135,16 @@ extension PageStore {
         }
     }
 
-    /// What lies past the end was not yet cut by a checkpoint that had ended.
+    /// Finishes the truncation that a completed checkpoint did not get to.
     ///
-    /// A file that is too short stays so: the pages it lacks have gone astray on the disk, and are mended as bad ones.
-    /// So does one that has pages although it should be empty: no checksums prove that.
+    /// A file that is too short is left alone; its missing pages are repaired like corrupt pages. A nonempty file whose
+    /// state is empty is also left alone, because no checksums confirm that state.
     private func truncateExcess(databaseBytes: UInt64, size: UInt64) throws(StorageError) {
         guard size > 0, databaseBytes > size else { return }
         try onDisk { () throws(DiskError) in try files.cut(to: batches.committed.pageCount) }
     }
 
-    /// The checkpoint that was interrupted, if that of the newest intent was.
+    /// Decodes the newest intent and returns it if its checkpoint did not complete.
     private static func interruptedCheckpoint(
         _ payload: [UInt8]?, at base: StoreState, _ files: PageFiles
     ) throws(StorageError) -> CheckpointIntent? {

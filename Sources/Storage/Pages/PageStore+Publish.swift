@@ -1,39 +1,34 @@
-// PageStore+Publish.swift: moving the committed state on, cutting the tip back, and letting go of
-// old versions.
-// Belongs here: the order of steps. Never here: the states (PageBatches.swift), versions
-// (PageBuffers.swift).
+// PageStore+Publish.swift: advances the committed state, rolls back the tip, and releases old page versions.
+// Belongs here: the order of steps. Never here: the states (PageBatches.swift), versions (PageBuffers.swift).
 
 internal import Synchronization
 
 extension PageStore {
-    /// Makes everything up to `index` visible to transactions that begin from now on.
+    /// Makes everything up to `index` visible to new transactions; writer thread only.
     ///
-    /// Writer.
-    ///
-    /// - Parameters: - index: at most the tip's, or later if the entries in between carry no pages.
+    /// - Parameters:
+    ///   - index: at most the tip's index, unless the entries after the tip change no pages.
     ///   - term: the term of the entry at `index`.
     public func publish(through index: UInt64, term: UInt64) {
         while let pages = batches.publishNext(through: index) {
             withLock { for page in pages { $0.dirty.add(page, table[page]) } }
         }
         batches.advance(index, term: term)
-        // Before recovery is complete nobody reads, but old versions must go all the same.
+        // Readers are refused until recovery is complete, but old versions must still be collected.
         if recovery == nil { admitReaders() }
         collect()
         if batches.needsMerging { mergePublished() }
     }
 
-    /// Shows the committed state to readers.
+    /// Makes the committed state visible to readers.
     func admitReaders() {
         guard let old = published.replace(by: batches.committed) else { return }
         withLock { $0.states.append(old, epoch: $0.buffers.epoch) }
     }
 
-    /// Cuts the tip back to `index`; the writer connection must be opened anew.
+    /// Rolls the tip back to `index` and drops pending writes; writer thread only.
     ///
-    /// Writer.
-    ///
-    /// Also drops what is pending. Nothing committed is ever cut.
+    /// `index` must not be below the committed index. The writer connection must be reopened afterwards.
     public func discard(after index: UInt64) {
         precondition(
             index >= batches.committed.index,
@@ -51,7 +46,7 @@ extension PageStore {
         pending.clear(pageCount: batches.tip.pageCount)
     }
 
-    /// Takes back what SQLite wrote since the last seal.
+    /// Drops the pages that SQLite wrote since the last `seal`.
     func dropPending() {
         withLock { shared in
             for page in pending.pages {
@@ -65,9 +60,7 @@ extension PageStore {
         pending.clear(pageCount: batches.tip.pageCount)
     }
 
-    /// Lets go of versions that no reader needs.
-    ///
-    /// Writer; called with each publication.
+    /// Releases page versions that no reader needs; called on the writer thread by each `publish`.
     public func collect() {
         #if SIMULATION
             if StorageBug.committedNotKept.isPlanted { return collect(upTo: batches.tip.index) }
@@ -84,9 +77,7 @@ extension PageStore {
         }
     }
 
-    /// Makes one batch of those that no pin lies between.
-    ///
-    /// Writer.
+    /// Merges published batches that no reader's pin separates; writer thread only.
     func mergePublished() {
         batches.merge(pins: withLock { _ in readers.pins(below: batches.committed.index) })
     }

@@ -1,19 +1,17 @@
-// PageStore+Read.swift: finding the bytes of a page as of an index.
-// Belongs here: versions, cache, file, in that order. Never here: who may read (VFS/), what is
-// evicted (PageBuffers.swift).
-// Why it is right without a lock: a checkpoint that changes the file's image first hangs the old
-// one into the chain, if any reader still needs it. So after taking the file's image, a look at the
-// chain tells whether it was too late.
+// PageStore+Read.swift: looks up the contents of a page as of a log index.
+// Belongs here: the lookup order: versions, cache, file. Never here: pinning (VFS/), eviction (PageBuffers.swift).
+// No lock is needed, because a checkpoint links a page's old image into the version chain before overwriting it, if any
+// reader needs it. A reader therefore rechecks the chain after reading the file's image, to detect that race.
 
 internal import Synchronization
 
 extension PageStore {
-    /// The page as of `index` without a copy, or nil if the cache has no room for it now.
+    /// Returns the page as of `index` without copying it, or nil if the page cannot be cached now.
     ///
-    /// The caller is between `enter` and `leave`, has pinned `index` or is the writer, and lets go
-    /// of the bytes before.
+    /// The caller must have pinned `index` or be the writer. It must be between `ReaderSlots.enter` and `leave`, and
+    /// must not use the bytes after `leave`.
     ///
-    /// - Parameter reader: whose it is, for the count of pages that the file is read for.
+    /// - Parameter reader: the slot whose `pageLoads` counts a read from the file.
     @inline(__always)
     func frame(
         of page: UInt32, at index: UInt64, for reader: UnsafeMutablePointer<ReaderSlot>
@@ -29,9 +27,7 @@ extension PageStore {
         return try loadIntoCache(page, slot, at: index, for: reader)
     }
 
-    /// The page as of `index`; the bytes are the spare page's if the cache has no room.
-    ///
-    /// Writer.
+    /// Returns the page as of `index`, in the `spare` buffer if it cannot be cached; writer thread only.
     func bytes(of page: UInt32, at index: UInt64) throws(StorageError) -> UnsafeRawPointer {
         if let frame = try frame(of: page, at: index, for: readers.writer) {
             return UnsafeRawPointer(frame.bytes)
@@ -40,11 +36,11 @@ extension PageStore {
         return UnsafeRawPointer(spare.bytes)
     }
 
-    /// Copies a page as of `index`, from the file if need be, leaving the cache as it is.
+    /// Copies a page as of `index`, reading the file if necessary, without adding the page to the cache.
     ///
-    /// Same conditions as `frame(of:at:for:)`; `output` has room for a page and is aligned to 8.
+    /// Has the same preconditions as `frame(of:at:for:)`; `output` must hold a page and be 8-byte aligned.
     ///
-    /// - Parameter reader: as there; nil for who copies the whole database.
+    /// - Parameter reader: the slot whose `pageLoads` counts a read from the file; nil for whole-database copies.
     func copy(
         _ page: UInt32, at index: UInt64, to output: UnsafeMutableRawPointer,
         for reader: UnsafeMutablePointer<ReaderSlot>? = nil
@@ -96,7 +92,7 @@ extension PageStore {
                 $0.buffers.install(frame, slot, expecting: image.index)
             }
             if let installed { return installed }
-            // A checkpoint or another reader was faster: look again.
+            // A checkpoint or another reader won the race, so repeat the lookup.
             if let version = slot.pointee.version(at: index) { return version }
             if let raw = slot.pointee.clean.load(ordering: .acquiring),
                 slot.pointee.version(at: index) == nil
@@ -110,7 +106,7 @@ extension PageStore {
         withLock { $0.buffers.recycle(frame) }
     }
 
-    /// What the file is said to hold of a page, as one consistent pair.
+    /// The expected index and hash of a page in the file, read under the lock so that they are consistent.
     func baseImage(
         _ slot: UnsafeMutablePointer<PageSlot>
     ) -> (index: UInt64, hash: UInt64, isSuspect: Bool) {
@@ -137,7 +133,7 @@ extension PageStore {
         }
     }
 
-    /// Counts a page that has to be read from the file, and now and then has the writer's owner look up.
+    /// Counts a page read from the file, and periodically calls `whileLoading` if the reader is the writer.
     private func countLoad(for reader: UnsafeMutablePointer<ReaderSlot>) {
         reader.pointee.pageLoads += 1
         guard reader == readers.writer, reader.pointee.pageLoads % PageLimits.loadsPerCall == 0
@@ -145,8 +141,8 @@ extension PageStore {
         whileLoading()
     }
 
-    /// Reads a page that could not be read a moment ago: what the medium never gives back is as bad as what it has
-    /// changed, and comes from another member.
+    /// Retries a failed read once; a second I/O error counts as corruption, so the page is repaired from another
+    /// member.
     private func retryRead(
         _ page: UInt32, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageError) {
@@ -160,8 +156,8 @@ extension PageStore {
         }
     }
 
-    /// Whether bytes from the file are what they should be; false if the file's image changed
-    /// meanwhile.
+    /// Verifies a page read from the file; returns false if a checkpoint replaced it meanwhile, and throws if it is
+    /// corrupt.
     private func verify(
         _ page: UInt32, _ bytes: UnsafeRawPointer,
         is image: (index: UInt64, hash: UInt64, isSuspect: Bool),
@@ -170,10 +166,10 @@ extension PageStore {
         #if SIMULATION
             if StorageBug.pageChecksumIgnored.isPlanted { return true }
         #endif
-        // Redo mends a suspect page before anyone but redo sees it; then its checksum is compared.
+        // Only redo reads a suspect page, and the checksum is verified after redo has restored it.
         if image.isSuspect || PageHash.hash(page: page, bytes) == image.hash { return true }
         guard baseImage(slot).index == image.index else { return false }
-        // Whoever asked for the page: what is not told here is mended only when a scrub comes by.
+        // Record the failure regardless of the caller; otherwise the page is not repaired until a scrub finds it.
         let corruption = StorageError.corruptPage(
             page: page, reason: "the file's bytes do not match their checksum")
         recordFailure(corruption)

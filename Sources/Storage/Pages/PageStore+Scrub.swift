@@ -1,6 +1,5 @@
-// PageStore+Scrub.swift: finding pages of the file that went bad, and mending them with a copy.
-// Belongs here: looking at the file, serving and taking copies. Never here: pace, peers, whom to
-// ask.
+// PageStore+Scrub.swift: finds corrupt pages in the database file, and repairs them from good copies.
+// Belongs here: verifying the file, serving and writing copies. Never here: pacing, choosing peers.
 // Source: Replication.md, "Corruption and repair": a bad page is fetched from a peer, never served, never replicated.
 // Docs.docc/Pages.md, "Scrub and repair".
 
@@ -8,42 +7,40 @@ internal import Synchronization
 
 /// What one call of `PageStore.scrub` found.
 public struct ScrubResult: Equatable, Sendable {
-    /// Where to go on, or nil if the last page was looked at.
+    /// The page at which to continue, or nil if the scrub reached the end of the file.
     public var nextPage: UInt32?
-    /// Pages that were read and compared.
+    /// The number of pages that were read and verified.
     public var pagesRead: Int
-    /// Pages whose bytes in the file are not what they should be, ascending.
+    /// The pages that are unreadable or fail their checksum, ascending.
     public var corruptPages: [UInt32]
-    /// Pages that cannot be judged now, because a checkpoint is writing them or will write them
-    /// again.
+    /// The number of mismatches that are inconclusive, because a checkpoint is writing or will rewrite the page.
     public var postponedPages: Int
 }
 
-/// A page as one member hands it to another.
+/// A copy of a page that one member sends to another.
 public struct PageImage: Equatable, Sendable {
-    /// Counts from 1.
+    /// The 1-based page number.
     public var page: UInt32
-    /// The entry that last changed it.
+    /// The index of the entry that last changed the page.
     public var index: UInt64
-    /// The checksum that a receiver compares with the one it knows.
+    /// The page's checksum, which the receiver compares with the checksum that it expects.
     public var hash: UInt64
-    /// `PageLimits.pageBytes` of them.
+    /// The page's contents, `PageLimits.pageBytes` long.
     public var bytes: [UInt8]
 }
 
 extension PageStore {
-    /// What the file is said to hold of some pages, at one moment.
+    /// A consistent view of the file's state and of the expected indexes and hashes of consecutive pages.
     private struct Expected {
         var base: StoreState
         var images: [(index: UInt64, hash: UInt64, isSuspect: Bool)]
     }
 
-    /// Reads pages of the file, past the cache, and compares them with their checksums; any thread,
-    /// one at a time.
+    /// Reads pages from the file, bypassing the page store's cache, and verifies their checksums.
     ///
-    /// Readers, the writer and a checkpoint go on meanwhile; the pace is the caller's. A page that
-    /// cannot be read at all counts as bad.
-    /// - Throws: `disk` if it is not the medium that failed.
+    /// Call from any one thread at a time; the caller sets the pace. Readers, the writer and a checkpoint may run
+    /// concurrently. An unreadable page counts as corrupt.
+    /// - Throws: `disk` for failures other than I/O errors.
     public func scrub(from page: UInt32, count: Int) throws(StorageError) -> ScrubResult {
         precondition(page > 0 && count > 0, "\(count) pages from \(page)")
         var result = ScrubResult(nextPage: nil, pagesRead: 0, corruptPages: [], postponedPages: 0)
@@ -72,7 +69,7 @@ extension PageStore {
             let page = first + UInt32(position)
             let bytes = buffer + position * PageLimits.pageBytes
             let image = expected.images[position]
-            // The run as a whole may be unreadable for the sake of one page.
+            // One bad page can fail the whole read, so retry each page separately.
             let isReadable = isRead ? true : try readPages(page, 1, to: bytes)
             result.pagesRead += 1
             if isReadable && !image.isSuspect && PageHash.hash(page: page, bytes) == image.hash {
@@ -99,7 +96,7 @@ extension PageStore {
         }
     }
 
-    /// Reads neighbouring pages; false if the medium failed.
+    /// Reads consecutive pages; returns false on an I/O error.
     private func readPages(
         _ first: UInt32, _ count: Int, to buffer: UnsafeMutableRawPointer
     ) throws(StorageError) -> Bool {
@@ -114,10 +111,10 @@ extension PageStore {
         }
     }
 
-    /// Whether bytes that do not match are the medium's fault.
+    /// Whether a checksum mismatch proves corruption on disk.
     ///
-    /// Not if the file was about to change, nor if a version of the page is in memory: a checkpoint is
-    /// writing it, or one that was torn has written it already, and the next writes it in any case.
+    /// It does not if the file may have changed during the read, or if a version of the page is in memory: a running or
+    /// interrupted checkpoint may have written that version, and the next checkpoint rewrites the page anyway.
     private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool {
         let slot = table[page]
         return withLock { shared in
@@ -129,9 +126,9 @@ extension PageStore {
 
     // MARK: copies
 
-    /// What the file should hold of a page: the entry that changed it last, and its checksum; any thread.
+    /// The expected checksum of a page in the file, and the index of the entry that last changed it; any thread.
     ///
-    /// Nil if there is no such page, or if it is not known before recovery is complete.
+    /// Returns nil if the page does not exist, or may have been torn by an interrupted checkpoint.
     public func expected(of page: UInt32) -> (index: UInt64, hash: UInt64)? {
         withLock { shared in
             guard page > 0, page <= shared.file.base.pageCount, !table[page].pointee.isSuspect
@@ -143,15 +140,15 @@ extension PageStore {
         }
     }
 
-    /// A good copy of a page, for a peer or for this store's own file; any thread.
+    /// Returns a verified copy of a page, for a peer or for repairing this store's own file; any thread.
     ///
-    /// The committed state is looked at first, then what this member's file holds, which may be
-    /// older.
+    /// Uses the committed version, or the older image in the file if the committed version is newer than `limit`.
     /// - Parameters:
-    ///   - page: counts from 1.
-    ///   - limit: the newest entry that may have changed it.
+    ///   - page: the 1-based page number.
+    ///   - limit: the maximum acceptable index of the entry that last changed the page.
     /// - Returns: nil if this member has no such version.
-    /// - Throws: `corruptPage` or `disk` if its own copy cannot be read; `busy` as `openSnapshot`.
+    /// - Throws: `corruptPage` or `disk` if the local copy cannot be read; `recovering` or `queueFull` like
+    ///   `openSnapshot`.
     public func image(
         of page: UInt32, notAfter limit: UInt64 = .max
     ) throws(StorageError) -> PageImage? {
@@ -178,14 +175,12 @@ extension PageStore {
             page: page, index: index, hash: PageHash.hash(page: page, buffer), bytes: Array(bytes))
     }
 
-    /// Writes good copies over bad pages of the file and makes them durable; no checkpoint runs
-    /// meanwhile.
+    /// Durably overwrites corrupt pages in the file with good copies, excluding checkpoints meanwhile.
     ///
-    /// - Parameter copies: pages as `expected` says, such as `image` of a peer, or of this store if
-    ///   a page is still in memory.
-    /// - Throws: `corruptPage` if one of them has other bytes; nothing is written then. `busy` while
-    ///   a checkpoint is being written. `disk`; of that only a full one is not final, as for a
-    ///   checkpoint.
+    /// - Parameter copies: pages that match `expected(of:)`, from `image(of:notAfter:)` on a peer, or on this store if
+    ///   the page is still in memory.
+    /// - Throws: `corruptPage`, before writing anything, if a copy has the wrong checksum; `busy` while a checkpoint
+    ///   runs; `disk`, which disables checkpoints permanently unless a write found the disk full.
     public func repair(_ copies: [PageImage]) throws(StorageError) {
         guard !copies.isEmpty else { return }
         try beginRepair(copies.map { (page: $0.page, hash: $0.computedHash) })
@@ -232,7 +227,7 @@ extension PageStore {
 }
 
 extension PageImage {
-    /// The checksum of the bytes as they are; nil if they are not a page.
+    /// The checksum computed from `bytes`; nil if their length is not one page.
     var computedHash: UInt64? {
         bytes.withUnsafeBytes { all in
             guard let start = all.baseAddress, all.count == PageLimits.pageBytes else { return nil }

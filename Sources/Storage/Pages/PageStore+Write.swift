@@ -1,27 +1,23 @@
-// PageStore+Write.swift: from pages that SQLite wrote to a sealed batch.
-// Belongs here: the writer's tip. Never here: what followers do (+Apply), what readers see
-// (+Publish).
-// Trap 9: the difference is taken against the store's own image, never against the pager's; a page
-// that the database grew over without writing it is a page of zeroes, on every node.
+// PageStore+Write.swift: encodes the pages that SQLite wrote as a batch, and seals it (assigns its log index).
+// Belongs here: the leader's writes. Never here: followers (PageStore+Apply.swift), publishing
+// (PageStore+Publish.swift).
+// Diffs are taken against the store's image of a page, never against SQLite's cached copy. A page that the database
+// grew past without writing it is all zeros on every node (Pages.md, trap 9).
 
 internal import Synchronization
 
 extension PageStore {
-    /// Takes a page that SQLite wrote.
-    ///
-    /// Writer.
+    /// Stores a page that SQLite wrote as a pending version; writer thread only.
     func write(_ page: UInt32, _ bytes: UnsafeRawPointer) {
         let frame = withLock { pendingFrame(page, &$0.buffers) }
         frame.bytes.copyMemory(from: bytes, byteCount: PageLimits.pageBytes)
-        // Where SQLite notes its own version, and never looks: members with different ones need the same pages.
+        // Zero SQLite's version number, which it never reads, so that all SQLite versions produce identical pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
         pending.wrote(page)
         if pending.pages.count % PageLimits.writesPerCall == 0 { whileLoading() }
     }
 
-    /// The version that is being written of a page, made if there is none.
-    ///
-    /// Under the gate.
+    /// Returns the pending version of a page, creating it if necessary; call under the store's lock.
     private func pendingFrame(_ page: UInt32, _ buffers: inout PageBuffers) -> Frame {
         table.reserve(through: page)
         let slot = table[page]
@@ -32,45 +28,41 @@ extension PageStore {
         return frame
     }
 
-    /// Cuts or extends the database, as SQLite asked.
-    ///
-    /// Writer.
+    /// Truncates or extends the database at SQLite's request; writer thread only.
     func resize(to pageCount: UInt32) {
         pending.resize(to: pageCount)
     }
 
-    /// Whether SQLite wrote anything since the last seal.
-    ///
-    /// Writer.
+    /// Whether SQLite wrote anything since the last `seal`; writer thread only.
     public var hasPendingChanges: Bool { pending.hasChanges }
 
-    /// Turns what SQLite wrote since the last seal into an entry; `seal` then gives it its place.
+    /// Encodes the pages that SQLite wrote since the last `seal` as an entry; `seal` then assigns its log index.
     ///
-    /// Call after COMMIT, on the writer's thread. A batch without changes is an entry too: it
-    /// carries the header.
-    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read, `tooLarge` if the batch is
-    ///   larger than an entry may be, `changedInMemory` if it may succeed when it is executed again. The caller then
-    ///   discards what is pending: `discard(after: tipState.index)`.
+    /// Call after COMMIT, on the writer thread. A batch without changes still yields an entry, which carries the
+    /// header.
+    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read; `tooLarge` if the batch
+    ///   exceeds the entry limits; `changedInMemory` if executing the batch again may succeed. After any error the
+    ///   caller must drop the pending writes with `discard(after: tipState.index)`.
     public func encode(header: StateHeader) throws(StorageError) -> [UInt8] {
         try encode(header: header, split: nil)[0]
     }
 
-    /// How a large batch is divided among entries, which needs format 2.
+    /// Limits for dividing a large batch among several entries, which requires storage format 2.
     public struct Split: Sendable {
         /// A part ends once it has this many bytes before compression.
         let partBytes: Int
-        /// The most bytes of all entries together.
+        /// The maximum total size of the batch's entries.
         let bytesMax: Int
 
-        /// Limits for a log whose entries take twice `partBytes`.
+        /// Creates the limits; the log must accept entries of twice `partBytes`.
         public init(partBytes: Int, bytesMax: Int) {
             (self.partBytes, self.bytesMax) = (partBytes, bytesMax)
         }
     }
 
-    /// The same as `encode(header:)`, as consecutive entries if the batch is large and may be split.
+    /// Like `encode(header:)`, but divides a large batch into consecutive entries if `split` is given.
     ///
-    /// Each part changes other pages and is applied like any entry, but only the last leads to a consistent database.
+    /// The parts change disjoint pages and are applied like any entry, but only the last yields a consistent database.
     public func encode(header: StateHeader, split: Split?) throws(StorageError) -> [[UInt8]] {
         precondition(pending.encoded == nil, "the last batch was not sealed")
         precondition(recovery == nil, "writing before recovery is complete")
@@ -135,8 +127,8 @@ extension PageStore {
         return (pages, used)
     }
 
-    /// Writes the ranges of one page; nil if the page is what it was, and is dropped from the
-    /// batch.
+    /// Writes the diff of one page and returns its end; if the page is unchanged, drops it from the batch and returns
+    /// nil.
     private func encodePage(
         _ page: UInt32, to output: UnsafeMutableRawPointer, _ databaseHash: inout UInt64
     ) throws(StorageError) -> UnsafeMutableRawPointer? {
@@ -145,10 +137,10 @@ extension PageStore {
         let isNew = page > batches.tip.pageCount
         let old = isNew ? nil : try bytes(of: page, at: batches.tip.index)
         let oldHash = isNew ? 0 : try tipHash(page)
-        // A bit that turned over in memory would go out as the truth, and the others would mend what is whole by it.
+        // Otherwise a bit flip in memory would be replicated as valid data, and healthy members would look corrupt.
         if let old, PageHash.hash(page: page, old) != oldHash {
             let (corruption, isInFile) = diagnoseMemoryCorruption(page)
-            // The next who needs it reads it anew: only what was built on it is lost.
+            // Only the cached copy was corrupt: the next reader reloads the page from disk, and only this batch fails.
             guard !isInFile else { throw .changedInMemory(page: page) }
             recordFailure(corruption)
             throw corruption
@@ -167,8 +159,8 @@ extension PageStore {
         return end
     }
 
-    /// What to say of a page of the tip whose bytes in memory are not what they were, and whether they were but a
-    /// copy of the file's, which is dropped.
+    /// Builds the error for a tip page that is corrupt in memory; if it is only a cached copy, evicts it and sets
+    /// `isInFile`.
     func diagnoseMemoryCorruption(_ page: UInt32) -> (corruption: StorageError, isInFile: Bool) {
         let slot = table[page]
         let isInFile = withLock { shared in
@@ -179,18 +171,17 @@ extension PageStore {
         return (corruption, isInFile)
     }
 
-    /// The hash of a page of the tip.
     func tipHash(_ page: UInt32) throws(StorageError) -> UInt64 {
         let slot = table[page]
         if let version = slot.pointee.version(at: batches.tip.index) {
             return version.header.pointee.hash
         }
         let hash = slot.pointee.baseHash.load(ordering: .acquiring)
-        // A checkpoint lets go of a version only after it has noted its hash.
+        // Recheck the chain to detect a race: a checkpoint updates `baseHash` before it releases the version.
         return slot.pointee.version(at: batches.tip.index)?.header.pointee.hash ?? hash
     }
 
-    /// Takes the pages of the tip past a new end out of its hash.
+    /// Removes the tip's pages beyond `pageCount` from the database hash.
     func removeHashes(
         after pageCount: UInt32, _ databaseHash: inout UInt64
     ) throws(StorageError) {
@@ -198,7 +189,7 @@ extension PageStore {
         for page in (pageCount + 1)...batches.tip.pageCount { databaseHash ^= try tipHash(page) }
     }
 
-    /// Sorts what is pending, drops what lies past the end, fills in what the database grew over.
+    /// Sorts the pending pages, drops truncated pages, and zero-fills new pages that SQLite did not write.
     private func normalizePending() {
         pending.sort()
         withLock { shared in
@@ -219,11 +210,9 @@ extension PageStore {
         }
     }
 
-    /// Gives the encoded batch its place in the log; the tip moves on to it.
+    /// Assigns the encoded batch its log index and advances the tip to it; writer thread only.
     ///
-    /// Writer.
-    ///
-    /// - Parameter index: of its last entry.
+    /// - Parameter index: the index of the batch's last entry.
     public func seal(index: UInt64, term: UInt64) {
         let parts = pending.earlierParts + [pending.sealed(index: index, term: term)]
         for (number, var part) in zip(index - UInt64(parts.count - 1)...index, parts) {
@@ -235,7 +224,7 @@ extension PageStore {
         }
     }
 
-    /// Makes a batch whose versions are in place the tip.
+    /// Advances the tip to a batch whose page versions are already linked.
     func append(_ batch: PageBatch) {
         batches.append(batch)
         pending.clear(pageCount: batches.tip.pageCount)

@@ -1,52 +1,46 @@
-// PageStore.swift: the multi-version page store under SQLite: its state, and who may touch what.
+// PageStore.swift: the multi-version page store under SQLite: its state and threading rules.
 // Belongs here: fields, opening, statistics. Never here: SQL, Raft, the log (WAL/).
-// Source: Docs.docc/Pages.md. Threads: one writer (the replica loop) calls what is marked writer;
-// readers look things up without a lock; a checkpoint runs on any one thread beside them. What they
-// share is reached by `withLock`.
-// Invariants: checkpoint <= committed <= tip; no pin is after committed; a page of any pinned state
+// Source: Docs.docc/Pages.md. There is one writer thread (the replica loop). Readers look up pages without locking, and
+// a checkpoint runs concurrently on any one thread. Shared mutable state is accessed through `withLock`.
+// Invariants: checkpoint <= committed <= tip; no reader pins a state newer than committed; every page of a pinned state
 // is in memory or in the file. See PageStore+Invariants.swift.
 
 internal import Synchronization
 
-/// A database whose pages have versions: one writer, many readers, and none waits for another.
+/// A database with versioned pages, in which one writer and many readers never wait for each other.
 public final class PageStore: @unchecked Sendable {
-    // @unchecked Sendable: fields say who guards them: the gate, the writer's thread, or that they
-    // never change.
+    // @unchecked Sendable: each field is immutable, guarded by `lock`, or confined to the writer thread.
     let files: PageFiles
     let options: PageStoreOptions
     /// Set once while opening.
     private var vfs: RegisteredVFS?
 
-    /// Guards `shared`.
     private let lock = Monitor()
-    /// What the threads share; see `withLock`.
+    /// State shared between threads; access it only through `withLock`.
     private var shared: SharedPages
-    /// Slots: see the fields there.
-    ///
-    /// Reserving: gate.
+    /// Per-page state; growing the table requires the lock, and `PageSlot` documents the rules for each field.
     let table = PageTable()
-    /// Taking, giving and scanning slots: gate.
+    /// The readers' pins and epochs; allocating, releasing and scanning slots requires the lock.
     let readers = ReaderSlots()
-    /// The committed state as readers see it; none until recovery is complete.
+    /// The committed state as readers see it; unavailable until recovery is complete.
     let published = PublishedState()
-    /// Writer: the tip, the committed state, and the batches whose older versions are not collected.
+    /// The tip, the committed state, and the batches not yet garbage collected; writer thread only.
     var batches: PageBatches
-    /// Writer: what SQLite wrote since the last seal.
+    /// The pages that SQLite wrote since the last `seal`; writer thread only.
     var pending: PendingPages
-    /// Writer: called from time to time while many pages are read from the file or written, in the midst of that work;
-    /// it must leave the store alone.
+    /// Called periodically on the writer thread while it reads or writes many pages; must not access the store.
     ///
-    /// After a start one statement or one entry may need thousands, at a millisecond or two each.
+    /// After a restart, one statement or entry may load thousands of pages, at 1 to 2 ms each.
     public var whileLoading: () -> Void = {}
-    /// Writer: for an owner that goes by the clock, under the same rule.
+    /// Like `whileLoading`, but called more often, for an owner that checks the clock; must not access the store.
     ///
-    /// It is called before each read from the file, while one waits for the disk, and every few statements.
+    /// It is called before each file read by the writer, while that read waits for the disk, and every few statements.
     public var whileBusy: (() -> Void)?
-    /// Writer: where batches are encoded and unpacked.
+    /// Scratch space for encoding and decompressing entries; writer thread only.
     var buffer = EntryBuffer()
-    /// Writer: one page for what has no other place.
+    /// Scratch space for a page that cannot be cached; writer thread only.
     let spare = SparePage()
-    /// Writer: what a torn checkpoint may have left in pieces, until redo has passed it.
+    /// The intent of an interrupted checkpoint, until redo has reached its index; writer thread only.
     private(set) var recovery: CheckpointIntent?
 
     init(
@@ -60,7 +54,7 @@ public final class PageStore: @unchecked Sendable {
         pending = PendingPages(pageCount: state.pageCount)
     }
 
-    /// Looks at what the threads share, or changes it: a few instructions, never a system call.
+    /// Runs `body` with exclusive access to the shared state; `body` must be short and make no system calls.
     @inline(__always)
     func withLock<Value, Failure: Error>(
         _ body: (inout SharedPages) throws(Failure) -> Value
@@ -70,42 +64,40 @@ public final class PageStore: @unchecked Sendable {
         return try body(&shared)
     }
 
-    /// Makes the store known to SQLite.
+    /// Registers the store with SQLite as a VFS.
     func register() throws(StorageError) {
         vfs = try RegisteredVFS(store: self)
     }
 
-    /// Opens a connection of SQLite on this store.
     func connect(readOnly: Bool) throws(StorageError) -> Connection {
         guard let vfs else { preconditionFailure("a connection before the store is open") }
         return try Connection(path: "db", vfs: vfs.name, readOnly: readOnly)
     }
 
-    /// Redo has mended what a checkpoint had left in pieces: readers are admitted.
+    /// Admits readers, once redo has restored the pages that an interrupted checkpoint may have torn.
     func endRecovery() {
         recovery = nil
         admitReaders()
     }
 
-    /// The newest sealed state; writer's thread.
+    /// The state after the newest sealed or applied batch, committed or not; writer thread only.
     public var tipState: StoreState { batches.tip }
-    /// The newest published state; writer's thread.
+    /// The newest published state; writer thread only.
     public var committedState: StoreState { batches.committed }
-    /// Whether readers are refused because a torn checkpoint has not been passed by redo; writer's
-    /// thread.
+    /// Whether readers are refused because redo has not yet passed an interrupted checkpoint; writer thread only.
     public var isRecovering: Bool { recovery != nil }
-    /// The index redo must reach before anything is served, or nil; writer's thread.
+    /// The index that redo must reach before readers are admitted, or nil if not recovering; writer thread only.
     public var recoveryIndex: UInt64? { recovery?.state.index }
 
-    /// The state the database file stands at; any thread.
+    /// The state of the database file as of the last completed checkpoint; any thread.
     public var checkpointState: StoreState { withLock { $0.file.base } }
 
-    /// Failures met by readers, the writer and whoever copies pages since the last call, each once; any thread.
+    /// Returns the distinct failures that reads, writes and page copies have hit since the last call; any thread.
     public func takeFailures() -> [StorageError] { withLock { $0.failures.take() } }
 
     func recordFailure(_ failure: StorageError) { withLock { $0.failures.add(failure) } }
 
-    /// Figures of this moment; writer's thread.
+    /// Returns the current statistics; writer thread only.
     public func statistics() -> PageStoreStatistics {
         let free = freePages()
         let (tip, committed) = (batches.tip, batches.committed)
@@ -122,19 +114,19 @@ public final class PageStore: @unchecked Sendable {
         }
     }
 
-    /// Bytes of page versions in memory, for back-pressure; any thread.
+    /// Bytes of page versions and retired buffers in memory, for back-pressure; any thread.
     public var overlayBytes: Int { withLock { $0.buffers.versionBytes } }
 
-    /// Those of them that no state needs any more, but that a reader may still look at; any thread.
+    /// The part of `overlayBytes` that is unlinked but may still be accessed by a reader; any thread.
     public var retiredBytes: Int { withLock { $0.buffers.retiredCount * Frame.strideBytes } }
 
     /// Bytes of the pages that the next checkpoint would write; any thread.
     public var dirtyBytes: Int { withLock { $0.dirty.count * PageLimits.pageBytes } }
 
-    /// Page versions above which a reader of an old state has to give it up.
+    /// The memory in page versions above which a reader of an old state must release its pin.
     public var pinnedBytesMax: Int { options.pinnedBytesMax }
 
-    /// Bytes of the pages that SQLite has written since the last seal; writer's thread.
+    /// Bytes of the pages that SQLite has written since the last `seal`; writer thread only.
     public var pendingBytes: Int { pending.pages.count * PageLimits.pageBytes }
 
     /// Changes the size of the cache, which shrinks when the next page is read; any thread.
@@ -142,7 +134,7 @@ public final class PageStore: @unchecked Sendable {
         withLock { $0.buffers.resizeCache(to: bytes) }
     }
 
-    /// Pages on SQLite's free list as of the committed state: header bytes 36 to 39.
+    /// The number of pages on SQLite's freelist in the committed state, from bytes 36 to 39 of the database header.
     private func freePages() -> UInt32 {
         guard batches.committed.pageCount > 0, recovery == nil else { return 0 }
         readers.enter(readers.writer)
@@ -157,7 +149,7 @@ public final class PageStore: @unchecked Sendable {
     }
 }
 
-/// Memory of one page.
+/// A scratch buffer for one page.
 struct SparePage: ~Copyable {
     let bytes = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.pageBytes + 64, alignment: 64)

@@ -1,36 +1,26 @@
-// PageTable.swift: for each page the newest version, the cached image of the file, and what the
-// file holds.
-// Belongs here: a table that grows while readers look things up without a lock. Never here: page
-// contents.
-// Two levels: a directory that never moves, and blocks of slots that never go away. 40 bytes a
-// page.
+// PageTable.swift: maps each page to its version chain, its cached image, and its index and hash in the file.
+// Belongs here: a table that grows during lock-free lookups. Never here: page contents.
+// The table has two levels: a fixed directory, and blocks of slots that are never freed. It takes 40 bytes per page.
 
 internal import Synchronization
 
-/// What is known of one page.
+/// The in-memory state of one page.
 struct PageSlot: ~Copyable {
-    /// The newest version in memory; versions are linked newest first.
-    ///
-    /// Nil: the file's image is all there is.
+    /// The head of the version chain, which runs newest first; nil if only the file's image exists.
     let head = Atomic<UnsafeMutableRawPointer?>(nil)
-    /// The cached image of the file, if any.
-    ///
-    /// Changes only under the gate.
+    /// The cached copy of the page in the file, if any; changed only under the store's lock.
     let clean = Atomic<UnsafeMutableRawPointer?>(nil)
-    /// The index that wrote the file's image.
-    ///
-    /// It only grows: a change tells a slow reader that it is late.
+    /// The log index that wrote the file's image; it only increases, so a reader can detect a racing checkpoint.
     let baseIndex = Atomic<UInt64>(0)
-    /// The hash of the file's image.
-    ///
-    /// Changes only under the gate.
+    /// The hash of the file's image; changed only under the store's lock.
     let baseHash = Atomic<UInt64>(0)
-    /// Guarded by the gate: listed among the pages that the next checkpoint writes.
+    /// Whether the page is listed in `DirtyPages`; guarded by the store's lock.
     var isDirty = false
-    /// Guarded by the gate: listed among the pages whose versions older readers need.
+    /// Whether the page is listed in `ResidualPages`; guarded by the store's lock.
     var isResidual = false
-    /// Guarded by the gate: a torn checkpoint may have left the file's image in pieces until redo
-    /// has passed it, or, of a page that it was to cut off, until a later one writes there again.
+    /// Whether an interrupted checkpoint may have torn the page in the file; guarded by the store's lock.
+    ///
+    /// Cleared when redo passes that checkpoint or, for a page that it was to truncate, when the page is rewritten.
     var isSuspect = false
 
     @inline(__always)
@@ -52,7 +42,6 @@ struct PageSlot: ~Copyable {
     }
 }
 
-/// The slots of all pages.
 struct PageTable: ~Copyable {
     private static let blockShift: UInt32 = 12
     private static let blockSlots = 1 << 12
@@ -61,7 +50,7 @@ struct PageTable: ~Copyable {
     private let directory: UnsafeMutablePointer<Atomic<UnsafeMutableRawPointer?>>
 
     init() {
-        // Half a megabyte, so that blocks never have to move under a reader.
+        // Allocated at full size (512 KiB), so that the directory never moves while a reader uses it.
         directory = .allocate(capacity: Self.directorySlots + 1)
         for position in 0...Self.directorySlots {
             (directory + position).initialize(to: Atomic(nil))
@@ -75,7 +64,7 @@ struct PageTable: ~Copyable {
         directory.deallocate()
     }
 
-    /// The slot of a page that `reserve` was called for; pages count from 1.
+    /// The slot for a 1-based page number, which `reserve` must have covered.
     @inline(__always)
     subscript(page: UInt32) -> UnsafeMutablePointer<PageSlot> {
         let block = directory[Int(page >> Self.blockShift)].load(ordering: .acquiring)
@@ -84,9 +73,7 @@ struct PageTable: ~Copyable {
             + Int(page & UInt32(Self.blockSlots - 1))
     }
 
-    /// Makes slots for all pages up to `page`.
-    ///
-    /// Called under the gate.
+    /// Allocates slots for all pages up to `page`; call under the store's lock.
     func reserve(through page: UInt32) {
         precondition(Int(page) <= PageLimits.pagesMax, "page \(page) is past the limit")
         var position = Int(page >> Self.blockShift)

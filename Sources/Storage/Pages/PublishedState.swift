@@ -1,10 +1,11 @@
-// PublishedState.swift: the committed state as readers see it, and the former ones that a reader may be copying.
-// Belongs here: exchanging and pinning it. Never here: which state is committed (PageBatches.swift), versions of pages.
+// PublishedState.swift: the committed state as readers see it, and replaced states that a reader may still be copying.
+// Belongs here: swapping and pinning the state. Never here: which state is committed (PageBatches.swift), page
+// versions.
 
 internal import DequeModule
 internal import Synchronization
 
-/// The state that transactions of readers begin with; none before recovery is complete.
+/// The state that new read transactions pin; unavailable until recovery is complete.
 struct PublishedState: ~Copyable {
     private let newest = Atomic<UnsafeMutablePointer<StoreState>?>(nil)
 
@@ -12,20 +13,19 @@ struct PublishedState: ~Copyable {
         newest.load(ordering: .relaxed)?.deallocate()
     }
 
-    /// Whether readers are admitted.
     var isAvailable: Bool { newest.load(ordering: .acquiring) != nil }
 
-    /// Shows a state to readers; returns the former one, which some of them may be copying.
+    /// Publishes a state and returns the previous one, which must not be freed while readers may be copying it.
     func replace(by state: StoreState) -> UnsafeMutablePointer<StoreState>? {
         let node = UnsafeMutablePointer<StoreState>.allocate(capacity: 1)
         node.initialize(to: state)
         return newest.exchange(node, ordering: .sequentiallyConsistent)
     }
 
-    /// Pins the state in a reader's slot, which has entered an epoch; nil if there is none.
+    /// Pins the published state in a reader's slot, which must have entered an epoch; nil if none is published.
     ///
-    /// The announcement is made before the state is looked at a second time: whoever collects versions afterwards sees
-    /// it, or has published a newer state, which is then found here.
+    /// The pin is stored before the state is loaded again. A concurrent collection therefore either sees the pin, or
+    /// has already published a newer state, in which case this loop retries.
     @inline(__always)
     func pin(in slot: UnsafeMutablePointer<ReaderSlot>) -> StoreState? {
         while let node = newest.load(ordering: .sequentiallyConsistent) {
@@ -37,7 +37,7 @@ struct PublishedState: ~Copyable {
     }
 }
 
-/// Published states that others have replaced, oldest first.
+/// Replaced published states that are waiting to be freed, oldest first.
 struct RetiredStates: ~Copyable {
     private var states: Deque<(epoch: UInt64, state: UnsafeMutablePointer<StoreState>)> = []
 
@@ -47,12 +47,12 @@ struct RetiredStates: ~Copyable {
 
     var count: Int { states.count }
 
-    /// Takes over a state that was replaced in an epoch, which is none before the last one's.
+    /// Takes ownership of a state that was replaced in `epoch`; epochs must not decrease.
     mutating func append(_ state: UnsafeMutablePointer<StoreState>, epoch: UInt64) {
         states.append((epoch, state))
     }
 
-    /// Frees those that were replaced before `epoch`, and looks at no other but the first that stays.
+    /// Frees the states that were replaced before `epoch`.
     mutating func free(before epoch: UInt64) {
         while let oldest = states.first, oldest.epoch < epoch {
             oldest.state.deallocate()

@@ -1,41 +1,36 @@
-// ReaderSlots.swift: which state each reader has pinned, and since when it may be looking at
-// buffers.
-// Belongs here: announcing and finding the oldest. Never here: what is freed thereupon.
-// Invariants: (1) a reader announces with sequentially consistent stores before it looks at
-// anything; who frees first unlinks, then moves the epoch on, then looks at the announcements, in
-// that order too; (2) so whoever is not seen cannot see it.
+// ReaderSlots.swift: each reader's pinned log index, and its epoch for epoch-based reclamation of buffers.
+// Belongs here: recording pins and epochs, finding the oldest. Never here: what is freed as a result.
+// Invariant: a reader stores its epoch (sequentially consistent) before it accesses any buffer. The reclaimer unlinks
+// buffers, advances the epoch, then scans the slots. So a reader that the scan misses cannot reach those buffers.
 
 internal import Synchronization
 
-/// One reader's announcement, on a cache line of its own.
+/// One reader's epoch and pin, on its own cache line.
 struct ReaderSlot: ~Copyable {
-    /// The epoch in which it began to look, or `idle`.
+    /// The epoch in which the reader began accessing buffers, or `idle`.
     let epoch = Atomic<UInt64>(ReaderSlot.idle)
-    /// The index it needs, or `idle`.
+    /// The log index of the state that the reader has pinned, or `idle`.
     let pin = Atomic<UInt64>(ReaderSlot.idle)
-    /// Guarded by the gate.
+    /// Guarded by the store's lock.
     var isTaken = false
     /// See `Connection.isOverdue`; only the owner's thread uses it.
     var isOverdue = false
-    /// Pages that had to be read from the file for its owner, whose thread alone looks at it.
+    /// The number of pages read from the file for this reader; only the owner's thread uses it.
     var pageLoads = 0
     private var padding: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
 
     static let idle = UInt64.max
 }
 
-/// The announcements of all readers.
 struct ReaderSlots: ~Copyable {
     private let slots: UnsafeMutablePointer<ReaderSlot>
-    /// The writer's announcement while it looks at buffers.
+    /// The slot reserved for the writer.
     let writer: UnsafeMutablePointer<ReaderSlot>
-    /// What a checkpoint pins: its own from the beginning, so that readers cannot keep it from running.
+    /// The slot reserved for checkpoints, so that one can run even if readers occupy all other slots.
     let checkpoint: UnsafeMutablePointer<ReaderSlot>
-    /// How many slots have ever been used: only those are looked at.
-    ///
-    /// Grows under the gate.
+    /// The high-water mark of used slots, which bounds scans; grows only under the store's lock.
     private let used = Atomic<Int>(2)
-    /// Moves on with each round of collection.
+    /// The global epoch, incremented by each round of reclamation.
     private let epoch = Atomic<UInt64>(ReaderSlots.firstEpoch)
     static let firstEpoch: UInt64 = 1
 
@@ -53,9 +48,7 @@ struct ReaderSlots: ~Copyable {
         slots.deallocate()
     }
 
-    /// A free slot, or nil if all are taken.
-    ///
-    /// Called under the gate.
+    /// Allocates a slot, or returns nil if all are taken; call under the store's lock.
     func take() -> UnsafeMutablePointer<ReaderSlot>? {
         for position in 0..<PageLimits.readersMax where !slots[position].isTaken {
             slots[position].isTaken = true
@@ -65,40 +58,35 @@ struct ReaderSlots: ~Copyable {
         return nil
     }
 
-    /// Gives a slot back.
-    ///
-    /// Called under the gate.
+    /// Frees a slot; call under the store's lock.
     func release(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         clear(slot)
         slot.pointee.isTaken = false
     }
 
-    /// Ends what a slot announces; it stays with its owner.
+    /// Clears a slot's pin and epoch without freeing the slot.
     func clear(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.pin.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
         slot.pointee.epoch.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
     }
 
-    /// From now until `leave`, nothing this thread can reach is freed.
+    /// Enters the current epoch; no buffer that this thread can reach is freed until `leave`.
     @inline(__always)
     func enter(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.epoch.store(
             epoch.load(ordering: .acquiring), ordering: .sequentiallyConsistent)
-        // On CPUs whose acquiring loads may overtake that store (LDAPR on ARM), this load waits for it, and they wait
-        // for this one: who frees and did not see the store had moved the epoch on before, and what he had unlinked is
-        // not found here either. On x86 it costs less than a fence.
+        // On some CPUs (LDAPR on ARM) later acquiring loads could overtake the store above; this load orders them. If
+        // the reclaimer missed the store, it had already advanced the epoch, so its unlinks are visible after this
+        // load. On x86 this is cheaper than a fence.
         _ = epoch.load(ordering: .sequentiallyConsistent)
     }
 
-    /// The opposite of `enter`.
     @inline(__always)
     func leave(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.epoch.store(ReaderSlot.idle, ordering: .releasing)
     }
 
-    /// The smallest pinned index, at most `index`.
-    ///
-    /// Called under the gate.
+    /// The minimum of `index` and all pinned indexes; call under the store's lock.
     func oldestPin(atMost index: UInt64) -> UInt64 {
         var oldest = index
         for position in 0..<used.load(ordering: .relaxed) {
@@ -107,9 +95,7 @@ struct ReaderSlots: ~Copyable {
         return oldest
     }
 
-    /// All pinned indexes below `index`, ascending.
-    ///
-    /// Called under the gate.
+    /// All pinned indexes below `index`, ascending; call under the store's lock.
     func pins(below index: UInt64) -> [UInt64] {
         var pins: [UInt64] = []
         for position in 0..<used.load(ordering: .relaxed) {
@@ -120,9 +106,7 @@ struct ReaderSlots: ~Copyable {
         return pins
     }
 
-    /// Starts a new epoch; what was unlinked before `oldest` is out of every reader's reach.
-    ///
-    /// Called under the gate.
+    /// Starts a new epoch; buffers unlinked before the returned `oldest` can be freed (call under the store's lock).
     func advance() -> (now: UInt64, oldest: UInt64) {
         let now = epoch.wrappingAdd(1, ordering: .sequentiallyConsistent).newValue
         var oldest = now

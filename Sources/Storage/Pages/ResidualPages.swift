@@ -1,32 +1,31 @@
-// ResidualPages.swift: pages whose versions in memory nobody needs but readers of older states.
-// Belongs here: when to try to let go of them. Never here: how (PageBuffers.swift).
-// Invariant: a page is in the list, and once, if its slot says so. Under the store's gate.
+// ResidualPages.swift: pages whose versions stay in memory only for readers of older states.
+// Belongs here: when to try releasing them. Never here: how (PageBuffers.swift).
+// Invariant: a page is listed exactly once if its slot has `isResidual` set. Guarded by the store's lock.
 
-/// Pages with versions that the file holds too, or that were cut off.
+/// Checkpointed or truncated pages that still have versions in memory.
 struct ResidualPages {
     private var pages: [UInt32] = []
-    /// The oldest pin when they were last tried.
+    /// The oldest pinned index at the last call of `release`.
     private var lastAttemptPin: UInt64 = 0
 
     var count: Int { pages.count }
 
-    /// Lists a page, unless it is.
     mutating func add(_ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>) {
         guard !slot.pointee.isResidual else { return }
         slot.pointee.isResidual = true
         pages.append(page)
     }
 
-    /// Whether readers that were in the way may have left.
+    /// Whether the oldest pin has advanced since the last `release`.
     ///
-    /// One try for each move of the oldest reader: a long list and a slow reader would cost too much.
+    /// Retrying more often would rescan a long list repeatedly while one slow reader blocks it.
     func shouldRetry(oldest: UInt64) -> Bool { !pages.isEmpty && oldest > lastAttemptPin }
 
-    /// Lets go of the versions that no reader needs, and keeps the other pages.
+    /// Releases the versions that no reader needs; pages that readers still need stay listed.
     ///
     /// - Parameters:
     ///   - oldest: the oldest state that a reader has pinned.
-    ///   - base: what the database file holds.
+    ///   - base: the state of the database file.
     mutating func release(
         oldest: UInt64, base: StoreState, from buffers: inout PageBuffers,
         _ table: borrowing PageTable
@@ -39,6 +38,6 @@ struct ResidualPages {
         }
     }
 
-    /// Has them tried again whatever became of the oldest reader.
+    /// Makes the next collection retry even if the oldest pin has not advanced.
     mutating func forceRetry() { lastAttemptPin = 0 }
 }

@@ -1,17 +1,16 @@
-// SharedPages.swift: what the threads of a page store share, and reach under its gate alone (`PageStore.withLock`).
-// Belongs here: what concerns several of these values. Never here: the rule of one, which has a file of its own.
+// SharedPages.swift: the state that a page store's threads share, accessed only through `PageStore.withLock`.
+// Belongs here: operations that span several fields. Never here: the logic of a single field, which has its own file.
 
-/// The part of a page store that the gate guards.
+/// The part of a page store that its lock guards.
 struct SharedPages: ~Copyable {
     var buffers: PageBuffers
-    /// What the database file holds, and who may write it.
     var file: FileClaim
     var dirty = DirtyPages()
     var residual = ResidualPages()
-    /// Published states that a reader may be copying.
+    /// Replaced published states that a reader may still be copying.
     var states = RetiredStates()
     var failures = StoreFailures()
-    /// No reader has pinned a state before this one, nor will: its versions were let go.
+    /// The oldest index that a reader can have pinned; the versions of earlier states have been released.
     private(set) var collectedIndex: UInt64 = 0
 
     init(state: StoreState, options: PageStoreOptions) {
@@ -19,7 +18,7 @@ struct SharedPages: ~Copyable {
         file = FileClaim(of: state)
     }
 
-    /// Lets go of the versions that batches replaced, and that no reader needs.
+    /// Releases superseded page versions that no reader needs.
     ///
     /// - Parameter oldest: the oldest state that a reader has pinned.
     mutating func collect(
@@ -29,26 +28,26 @@ struct SharedPages: ~Copyable {
         while let pages = batches.takeOldest(through: oldest) {
             for page in pages { buffers.retireBelow(table[page], oldest) }
         }
-        // Not beside a checkpoint, which does so itself in the end: the file has yet to get the images that it
-        // announced, and those that it replaces must stay where it saw them.
+        // Skip this during a checkpoint, which does it on completion. The file may not yet hold the versions marked
+        // `isInBase`, and the checkpoint relies on the old images staying linked.
         if !file.isTaken, residual.shouldRetry(oldest: oldest) {
             releaseResidual(oldest: oldest, table)
         }
     }
 
-    /// Tries again to let go of versions that the file holds too.
+    /// Tries to release versions that are already in the database file.
     mutating func releaseResidual(oldest: UInt64, _ table: borrowing PageTable) {
         residual.release(oldest: oldest, base: file.base, from: &buffers, table)
     }
 
-    /// Frees what no reader can be looking at any more.
+    /// Advances the epoch, and frees the retired buffers and states that no reader can still access.
     mutating func reclaim(_ readers: borrowing ReaderSlots) {
         let (now, oldest) = readers.advance()
         buffers.reclaim(before: oldest, now: now)
         states.free(before: oldest)
     }
 
-    /// A buffer for a page of the file, or nil if too many wait for readers to leave.
+    /// Returns a buffer for caching a page of the file, or nil if too many retired buffers are waiting for readers.
     mutating func takeForImage(
         of page: UInt32, _ table: borrowing PageTable, _ readers: borrowing ReaderSlots
     ) -> Frame? {
@@ -64,7 +63,7 @@ struct SharedPages: ~Copyable {
     }
 }
 
-/// What the store's owner should know of: each failure once, and of a burst the first ones.
+/// Distinct failures to report to the store's owner, up to `PageLimits.failuresMax`.
 struct StoreFailures {
     private var failures: [StorageError] = []
 
@@ -73,7 +72,6 @@ struct StoreFailures {
         failures.append(failure)
     }
 
-    /// Those since the last call.
     mutating func take() -> [StorageError] {
         defer { failures.removeAll() }
         return failures

@@ -1,16 +1,14 @@
 // SideFile.swift: for each page of the database file the index that last changed it, and its hash.
-// Belongs here: entries and their place. Never here: what is done about a wrong hash.
-// Source of the layout: Docs.docc/Pages.md, "db.pages". 16 bytes a page; page n stands at (n - 1) *
-// 16.
+// Belongs here: encoding and offsets of entries. Never here: handling a hash mismatch.
+// Source of the layout: Docs.docc/Pages.md, "db.pages". The entry of page n is 16 bytes at offset (n - 1) * 16.
 
 /// The file `db.pages`; its owner calls it from one thread at a time.
 final class SideFile: @unchecked Sendable {
-    // @unchecked Sendable: only the one running checkpoint, or opening, writes; see
-    // FileClaim.
+    // @unchecked Sendable: written only while opening or by the single running checkpoint; see FileClaim.
     static let entryBytes = 16
-    /// Ties the index into the hash, so that the sum over the hashes covers both.
+    /// Mixes the index into the stored hash, so that verifying the database hash also detects a corrupt index.
     private static let indexFactor: UInt64 = 0x9FB2_1C65_1E98_DF25
-    /// A hash with an index tied into it, or without it again.
+    /// Mixes an index into a hash; applying it again restores the original hash.
     static func mix(_ hash: UInt64, _ index: UInt64) -> UInt64 { hash ^ index &* indexFactor }
 
     private static let chunkEntries = 1 << 16
@@ -21,12 +19,11 @@ final class SideFile: @unchecked Sendable {
         self.file = file
     }
 
-    /// The length in bytes.
     func size() throws(StorageError) -> UInt64 {
         do { return try file.size() } catch { throw .disk(error) }
     }
 
-    /// Reads the entries of pages 1 to `pageCount`; those past the end of the file are missing.
+    /// Reads the entries of pages 1 to `pageCount`, skipping entries past the end of the file.
     func load(
         pageCount: UInt32, _ each: (_ page: UInt32, _ index: UInt64, _ hash: UInt64) -> Void
     ) throws(StorageError) {
@@ -54,7 +51,7 @@ final class SideFile: @unchecked Sendable {
         }
     }
 
-    /// Writes the entries of neighbouring pages, the first of which is `page`.
+    /// Writes the entries of consecutive pages starting at `page`.
     func write(
         _ entries: [(index: UInt64, hash: UInt64)], from page: UInt32
     ) throws(StorageError) {
@@ -71,12 +68,10 @@ final class SideFile: @unchecked Sendable {
         }
     }
 
-    /// Makes what was written durable.
     func sync() throws(StorageError) {
         do { try file.sync() } catch { throw .disk(error) }
     }
 
-    /// Cuts entries past the last page.
     func truncate(pageCount: UInt32) throws(StorageError) {
         do {
             try file.truncate(to: UInt64(pageCount) * UInt64(Self.entryBytes))

@@ -1,5 +1,5 @@
 // StoreState+Growth.swift: how much space the files of a database still need for a state.
-// Belongs here: the sum. Never here: what is done if there is not enough (Checkpoint, Snapshot/).
+// Belongs here: the calculation. Never here: handling a lack of space (Checkpoint.swift, Snapshot/).
 
 extension StoreState {
     /// Bytes by which `db` and `db.pages` have to grow before they can hold this state.

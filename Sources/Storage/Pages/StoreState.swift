@@ -1,20 +1,20 @@
-// StoreState.swift: what is known about the database at one log index.
-// Belongs here: plain data that travels with batches, pins and checkpoints. Never here: behaviour.
+// StoreState.swift: metadata about the database at one log index.
+// Belongs here: plain data carried by batches, pins and checkpoints. Never here: behavior.
 
-/// What the owner of the tables wants to know about a state without asking SQL.
+/// Metadata of the key-value layer that can be read without running SQL.
 ///
-/// It travels in every entry, so that all nodes have the same header at the same index.
+/// Every entry carries it, so all nodes have the same header at the same index.
 public struct StateHeader: Equatable, Sendable {
     /// Revision of the newest change.
     public var revision: Int64
     /// Revision that history was compacted to.
     public var compactedRevision: Int64
-    /// Free for the owner, up to 56 bits.
+    /// A value of up to 56 bits that the page store carries for its owner without interpreting it.
     public var spare: Int64
     /// The format that a release must support to read the state.
     public var format: StoreFormat
 
-    /// Creates a header; without arguments that of an empty store.
+    /// Creates a header; the defaults describe an empty store.
     public init(
         revision: Int64 = 0, compactedRevision: Int64 = 0, spare: Int64 = 0,
         format: StoreFormat = .plain
@@ -27,12 +27,11 @@ public struct StateHeader: Equatable, Sendable {
 
     private static let formatShift: Int64 = 56
 
-    /// The third word as it is stored: `spare`, and in the highest byte the format minus one.
+    /// The third stored word: `spare` in the low 56 bits, and the format version minus one in the high byte.
     var packedWord: Int64 {
         spare & (1 << Self.formatShift - 1) | Int64(format.version - 1) << Self.formatShift
     }
 
-    /// A header from its stored words.
     init(revision: Int64, compactedRevision: Int64, packedWord: Int64) {
         let version = UInt8(clamping: UInt64(bitPattern: packedWord) >> Self.formatShift + 1)
         self.init(
@@ -51,7 +50,7 @@ public struct StoreState: Equatable, Sendable {
     public var pageCount: UInt32
     /// XOR of the hashes of all pages: equal states have equal hashes.
     public var databaseHash: UInt64
-    /// What the owner said about it.
+    /// The revisions and format of this state.
     public var header: StateHeader
 
     /// The store before its first entry.
@@ -59,14 +58,14 @@ public struct StoreState: Equatable, Sendable {
         index: 0, term: 0, pageCount: 0, databaseHash: 0, header: StateHeader())
 }
 
-/// What the operator may set.
+/// Configurable memory limits of the page store.
 public struct PageStoreOptions: Equatable, Sendable {
     /// Bytes of clean pages that are kept in memory.
     public var cacheBytes: Int
-    /// Bytes of SQLite's own cache for the writer; a larger one makes commits slower after page splits (trap 8).
+    /// The size of the writer's SQLite cache; a larger cache slows commits after page splits (Pages.md, trap 8).
     public var writerCacheBytes: Int
 
-    /// Page versions above which a reader of an old state has to give it up.
+    /// The memory in page versions above which a reader of an old state must release its pin.
     public var pinnedBytesMax = PageLimits.copiedOverlayBytesMax
 
     /// Creates options; the default cache holds 64 MiB.
@@ -77,26 +76,25 @@ public struct PageStoreOptions: Equatable, Sendable {
     }
 }
 
-/// Figures for back-pressure and metrics; taken at one moment.
+/// A consistent set of statistics for back-pressure and metrics.
 public struct PageStoreStatistics: Equatable, Sendable {
     /// Pages of the committed state.
     public var pageCount: UInt32
     /// Pages of the committed state on SQLite's free list.
     public var freePages: UInt32
-    /// Bytes of page versions in memory that the database file does not have yet, or that readers
-    /// need.
+    /// Bytes of page versions in memory that are not yet checkpointed or that readers still need.
     ///
-    /// The owner holds writes and checkpoints when this exceeds what it can afford.
+    /// When this grows too large, the store's owner should pause writes and run a checkpoint.
     public var overlayBytes: Int
-    /// Bytes that no state needs any more, but that a reader may still look at.
+    /// Bytes of unlinked buffers that a reader may still be accessing.
     public var retiredBytes: Int
     /// Bytes of clean pages in the cache.
     public var cacheBytes: Int
     /// Bytes of page buffers taken from the system, in use or free.
     public var allocatedBytes: Int
-    /// The smallest index that a reader has pinned, or the committed one.
+    /// The smallest index that a reader has pinned, or the committed index if there is no pin.
     public var oldestPinnedIndex: UInt64
-    /// The index the database file stands at.
+    /// The index of the last completed checkpoint.
     public var checkpointIndex: UInt64
     /// The committed index.
     public var committedIndex: UInt64

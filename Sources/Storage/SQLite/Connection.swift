@@ -4,14 +4,14 @@
 
 internal import CSQLite
 
-/// Settings of SQLite for the whole process.
+/// Process-wide SQLite configuration.
 enum SQLiteLibrary {
     private static let result: Int32 = {
         let code = martlet_sqlite_configure()
         return code == SQLITE_OK ? MemoryAllowance.install() : code
     }()
 
-    /// Makes the settings, the first time it is called; to be called before anything else of SQLite is.
+    /// Configures SQLite on the first call, which must precede any other use of SQLite.
     static func configure() {
         precondition(result == SQLITE_OK, "SQLite was in use before it was configured: \(result)")
     }
@@ -21,14 +21,14 @@ enum SQLiteLibrary {
 public final class Connection {
     /// The raw handle, for calls that have no wrapper here.
     package let handle: OpaquePointer
-    /// Where the page store counts for this connection; nil on a plain database.
+    /// The connection's reader slot in the page store; nil for an ordinary SQLite file.
     var slot: UnsafeMutablePointer<ReaderSlot>?
-    /// Made at first use; one for all statements of the connection.
+    /// Created on first use and shared by all statements of the connection.
     private(set) lazy var formerRow = FormerRow(handle: handle)
 
-    /// Opens `path` through the named VFS, or SQLite's own if nil.
+    /// Opens `path` through the named VFS, or through SQLite's default VFS if `vfs` is nil.
     ///
-    /// - Parameter readOnly: opens without the right to write; the file must exist.
+    /// - Parameter readOnly: whether to open read-only, in which case the file must exist.
     public init(path: String, vfs: String? = nil, readOnly: Bool = false) throws(StorageError) {
         SQLiteLibrary.configure()
         var opened: OpaquePointer?
@@ -47,25 +47,23 @@ public final class Connection {
         sqlite3_close_v2(handle)
     }
 
-    /// Pages that had to be read from the database file for this connection so far; 0 on a plain database.
+    /// The number of pages read from the database file for this connection so far; 0 for an ordinary SQLite file.
     ///
-    /// The system may have them in memory: then each takes microseconds, else a millisecond or two.
+    /// Each read takes microseconds if the OS has cached the page, and 1 to 2 ms otherwise.
     public var pageLoads: Int {
         guard let slot else { return 0 }
         return slot.pointee.pageLoads
     }
 
-    /// Whether the writer's work has taken so long that it should end early, until its owner resets this.
+    /// Whether the writer has exceeded its time budget and should stop early; stays set until the owner resets it.
     ///
-    /// Counts of rows and pages miss some costs: beside long keys, a lookup takes a thousand times as long.
+    /// Counting rows and pages misses some costs: very long keys can make a lookup a thousand times slower.
     public var isOverdue: Bool {
         get { slot?.pointee.isOverdue ?? false }
         set { slot?.pointee.isOverdue = newValue }
     }
 
-    /// Pages that statements have come to since this was asked last, whether or not they had to be read.
-    ///
-    /// One that passes over a table comes to each of its pages once.
+    /// The number of page accesses (cache hits and misses) since the last call; a table scan accesses each page once.
     func takePageVisits() -> Int {
         take(SQLITE_DBSTATUS_CACHE_HIT) + take(SQLITE_DBSTATUS_CACHE_MISS)
     }
@@ -89,7 +87,7 @@ public final class Connection {
         sqlite3_db_release_memory(handle)
     }
 
-    /// A statement that will be used many times; it is prepared at its first use.
+    /// Creates a reusable statement, which is prepared on first use.
     public func statement(_ sql: String) -> Statement {
         Statement(sql, on: self)
     }
@@ -101,9 +99,9 @@ public final class Connection {
         return statement.integer(0)
     }
 
-    /// Makes what runs fail, and what begins while any statement is under way; without one it does nothing.
+    /// A closure that interrupts running statements, and any that start before those finish; a no-op when idle.
     ///
-    /// Any thread may call it for as long as the connection is open.
+    /// Any thread may call it while the connection is open.
     public var interrupter: @Sendable () -> Void {
         let address = UInt(bitPattern: handle)
         return { sqlite3_interrupt(OpaquePointer(bitPattern: address)) }

@@ -1,13 +1,13 @@
-// FormerRow.swift: an SQL function by which an UPDATE tells what its row was before.
-// Belongs here: the function and the numbers it keeps. Never here: the statements that call it (MVCC/).
-// Source: sqlite.org/c3ref/create_function.html. RETURNING shows a row only as it is afterwards; asking
-// before costs another statement and another way down the tree.
+// FormerRow.swift: an SQL function that lets an UPDATE report the previous values of its row.
+// Belongs here: the function and the values it captures. Never here: the statements that call it (MVCC/).
+// Source: sqlite.org/c3ref/create_function.html. RETURNING gives only the new values, and a separate SELECT would cost
+// another statement and another B-tree descent.
 
 internal import CSQLite
 
-/// The numbers that the last call of `noting` was given; confined to the thread of its connection.
+/// The integers captured by the last call of the SQL function `noting`; confined to its connection's thread.
 ///
-/// `noting(value, a, b, c, d)` is `value`, and keeps the integers a to d.
+/// `noting(value, a, b, c, d)` returns `value` and captures the integers a to d.
 final class FormerRow {
     typealias Numbers = (Int64, Int64, Int64, Int64)
 
@@ -16,10 +16,10 @@ final class FormerRow {
         var isFilled = false
     }
 
-    // Lives as long as this, which the connection keeps: SQLite calls the function no longer than that.
+    // The connection owns this object, so the memory stays valid for as long as SQLite can call the function.
     private let cells = UnsafeMutablePointer<Cells>.allocate(capacity: 1)
 
-    /// Adds the function to a connection, which keeps this object.
+    /// Registers the function on a connection, which must retain this object.
     init(handle: OpaquePointer) {
         cells.initialize(to: Cells())
         let code = sqlite3_create_function_v2(
@@ -41,12 +41,11 @@ final class FormerRow {
         cells.deallocate()
     }
 
-    /// Forgets the last call.
     func clear() {
         cells.pointee.isFilled = false
     }
 
-    /// What was noted since `clear`; nil if no row was met.
+    /// The integers captured since `clear`; nil if the statement matched no row.
     var numbers: Numbers? {
         cells.pointee.isFilled ? cells.pointee.numbers : nil
     }

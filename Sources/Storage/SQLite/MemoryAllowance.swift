@@ -1,18 +1,17 @@
-// MemoryAllowance.swift: how much memory SQLite may take for one piece of work.
-// Belongs here: counting what a thread takes, and refusing more. Never here: how much that is (Query/).
-// Source: sqlite.org/c3ref/mem_methods.html. SQLite's own limit is one for the whole process, and costs a lock for each
-// allocation. What is refused ends a statement with SQLITE_NOMEM, and leaves its connection whole.
+// MemoryAllowance.swift: limits the memory that SQLite may allocate for one task.
+// Belongs here: counting a thread's allocations, and refusing the excess. Never here: the size of the limit (Query/).
+// Source: sqlite.org/c3ref/mem_methods.html. SQLite's own limit is process-wide and takes a lock for each allocation. A
+// refused allocation fails the statement with SQLITE_NOMEM and leaves the connection usable.
 
 internal import CSQLite
 internal import Glibc
 
-/// Memory that SQLite may still take for one piece of work, whichever thread does it.
+/// The remaining memory budget of one SQLite task, which may move between threads.
 ///
-/// One thread at a time may use it. Work without an allowance is not counted.
+/// Only one thread at a time may use it. Allocations outside `use` are not counted.
 package final class MemoryAllowance {
     private let remaining: UnsafeMutablePointer<Int>
 
-    /// Allows so many bytes at one time.
     package init(byteCount: Int) {
         remaining = .allocate(capacity: 1)
         remaining.initialize(to: byteCount)
@@ -22,7 +21,7 @@ package final class MemoryAllowance {
         remaining.deallocate()
     }
 
-    /// Counts what SQLite takes on this thread during `body`.
+    /// Charges SQLite's allocations on this thread to the allowance while `body` runs.
     package func use<Result, Failure: Error>(
         _ body: () throws(Failure) -> Result
     ) throws(Failure) -> Result {
@@ -38,7 +37,7 @@ package final class MemoryAllowance {
         return key
     }()
 
-    /// SQLite's own functions, filled in by `install`.
+    /// SQLite's default allocator; written once by `install`, before any connection is opened.
     nonisolated(unsafe) private static let system = {
         let system = UnsafeMutablePointer<sqlite3_mem_methods>.allocate(capacity: 1)
         system.initialize(to: sqlite3_mem_methods())
@@ -50,7 +49,7 @@ package final class MemoryAllowance {
         pthread_getspecific(key)?.assumingMemoryBound(to: Int.self)
     }
 
-    /// Puts the counting in front of SQLite's own functions, before any connection is opened; returns a result code.
+    /// Wraps SQLite's allocator with the accounting and returns a result code; call before opening any connection.
     static func install() -> Int32 {
         let code = martlet_sqlite_get_allocator(system)
         guard code == SQLITE_OK else { return code }

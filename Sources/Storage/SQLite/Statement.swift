@@ -1,4 +1,4 @@
-// Statement.swift: a prepared statement with typed binding and columns that are not copied.
+// Statement.swift: a prepared statement with typed binding and zero-copy column access.
 // Belongs here: bind, step, column. Never here: SQL text.
 // Source: sqlite.org/c3ref/bind_blob.html and column_blob.html (lifetimes).
 
@@ -6,23 +6,22 @@ internal import CSQLite
 
 /// A statement, prepared when it is first used and reused for the life of its connection.
 ///
-/// Preparing costs more than most statements do, and a connection never needs some of those it has: leaders and readers
-/// begin sooner without. What is wrong with the SQL, or keeps SQLite from reading the schema, is thrown by the first
-/// `step`.
+/// Preparing costs more than running most statements, and some are never used, so lazy preparation lets leaders and
+/// readers start sooner. SQL errors and failures to read the schema are thrown by the first `step`.
 ///
-/// Bound bytes are not copied, unless `bind(_:copying:)` says so: they must stay valid until `reset`,
-/// which the closures of the callers guarantee. Column bytes are valid until the next `step` or `reset`.
+/// Except with `bind(_:copying:)`, bound bytes are not copied, and the caller must keep them valid until `reset`.
+/// Column bytes are valid until the next `step` or `reset`.
 public final class Statement {
     private let sql: String
-    /// Nil until it is prepared.
+    /// Nil until the statement is prepared.
     private var handle: OpaquePointer?
-    /// Why it could not be prepared, or not have its parameters.
+    /// An error from preparing or binding, which `step` and `run` throw.
     private var deferredError: StorageError?
-    /// SQLite's count of steps at the last `takeWork`.
+    /// SQLite's VM step counter at the last `takeWork`.
     private var countedSteps: Int32 = 0
     // Keeps the connection open for as long as a statement may run on it.
     private let connection: Connection
-    // SQLITE_TRANSIENT, a cast that the importer can't see.
+    // SQLITE_TRANSIENT, which Swift cannot import because the C macro is a cast.
     static let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
 
     init(_ sql: String, on connection: Connection) {
@@ -34,11 +33,11 @@ public final class Statement {
         sqlite3_finalize(handle)
     }
 
-    /// The handle; nil if the statement could not be prepared, which `step` tells.
+    /// The handle, prepared on demand; nil if preparing failed, in which case `step` throws.
     @inline(__always)
     private var prepared: OpaquePointer? { handle ?? prepare() }
 
-    // Once only: parameters are bound before the first step, and would be missing if a later attempt succeeded.
+    // Never retry: parameters are bound before the first step, and would be missing if a later attempt succeeded.
     private func prepare() -> OpaquePointer? {
         guard deferredError == nil else { return nil }
         let code = sqlite3_prepare_v3(
@@ -61,7 +60,7 @@ public final class Statement {
         bind(index, bytes, nil)
     }
 
-    /// Binds a copy of bytes, for statements that are stepped after the bytes' owner is out of sight.
+    /// Binds a copy of the bytes, for statements that are stepped after the original buffer is released.
     public func bind(_ index: Int32, copying bytes: UnsafeRawBufferPointer) {
         bind(index, bytes, Self.transient)
     }
@@ -100,7 +99,7 @@ public final class Statement {
         if code != SQLITE_OK { failBind(index, code) }
     }
 
-    /// Has `step` tell that there is no memory for a copy: work with an allowance ends by it, not the process.
+    /// Defers an out-of-memory error to `step`, so that exceeding a `MemoryAllowance` fails the task, not the process.
     private func failBind(_ index: Int32, _ code: Int32) {
         precondition(code == SQLITE_NOMEM, "bind \(index): result \(code)")
         deferredError = connection.failure(code, during: sql)
@@ -128,18 +127,19 @@ public final class Statement {
         sqlite3_reset(handle)
     }
 
-    /// Makes the statement ready for the next use; bound bytes may go afterwards.
+    /// Makes the statement ready for the next use; bound bytes may be released afterwards.
     @inline(__always)
     public func reset() {
-        // The code repeats the error of the last step, which was thrown there.
+        // The result is ignored: it only repeats the error that the last `step` already threw.
         sqlite3_reset(handle)
     }
 
-    /// The steps that SQLite's machine took since this was asked last: also for rows that it passed over.
+    /// The number of SQLite VM steps since the last call, including steps spent on rows that were filtered out.
     @inline(__always)
     func takeWork() -> Int {
         guard let handle else { return 0 }
-        // SQLite calls the progress handler by this counter. With a reset, a short statement would never reach it.
+        // Do not reset the counter: it also triggers the progress handler, which short statements would then never
+        // reach.
         let steps = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0)
         defer { countedSteps = steps }
         return Int(UInt32(bitPattern: steps &- countedSteps))
@@ -176,14 +176,12 @@ public final class Statement {
         sqlite3_column_type(handle, column) == SQLITE_NULL
     }
 
-    /// How SQLite stores a value.
     enum StorageClass {
         case blob, text
         /// A number or NULL.
         case other
     }
 
-    /// The storage class of a column of the current row.
     @inline(__always)
     func storageClass(_ column: Int32) -> StorageClass {
         switch sqlite3_column_type(handle, column) {

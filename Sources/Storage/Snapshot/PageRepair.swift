@@ -1,38 +1,37 @@
-// PageRepair.swift: single pages of the file made whole with another member's copies and the own log.
-// Belongs here: which copies count, and laying entries over older ones. Never here: whom to ask (Server), the write
-// itself (Pages/PageStore+Scrub.swift).
-// Source: Docs.docc/Pages.md, "Scrub and repair". Invariant: only bytes with the checksum that the file's image should
-// have are written, wherever they come from.
+// PageRepair.swift: repairs single pages of the database file from another member's copies and the local log.
+// Belongs here: validating copies, replaying entries onto outdated ones. Never here: choosing the peer (Member/),
+// writing the pages (Pages/PageStore+Scrub.swift).
+// Source: Docs.docc/Pages.md, "Scrub and repair". Invariant: a page is written only if it has the expected checksum.
 
-/// Takes another member's answer to a `PageRequest`; confined to one thread at a time.
+/// Processes another member's response to a `PageRequest`; confined to one thread at a time.
 public final class PageRepair {
-    /// A version of a page that is older than what the file should hold.
+    /// A received page that is older than the version that the file should hold.
     private struct OutdatedCopy {
         var image: PageImage
-        /// The entry that made what the file should hold.
+        /// The index of the entry that produced the version that the file should hold.
         var targetIndex: UInt64
-        /// Entries have cut the page off the database; one that brings it back begins with zeroes.
+        /// Whether a replayed entry truncated the page; an entry that adds it back starts from zeros.
         var isCut = false
     }
 
     private let store: PageStore
-    /// What was asked for and may still come.
+    /// The requested pages that may still arrive.
     private var awaited: ArraySlice<PageRequest.Item>
     private var current: [PageImage] = []
     private var outdated: [OutdatedCopy] = []
     private var buffer = EntryBuffer()
-    /// Where changes that nobody asked for go.
+    /// The target for diffs of pages that are not being repaired.
     private var scratch = [UInt8](repeating: 0, count: PageLimits.pageBytes)
 
-    /// Waits for the answer to what was asked for a store.
+    /// Prepares to receive the response to `request`, which was made for `store`.
     public init(_ request: PageRequest, of store: PageStore) {
         awaited = request.items[...]
         self.store = store
     }
 
-    /// Takes a piece.
+    /// Adds a chunk of the response.
     ///
-    /// - Throws: `corrupt` if it is not what was asked for.
+    /// - Throws: `corrupt` if the chunk is malformed or contains a page that was not requested.
     public func take(_ chunk: [UInt8]) throws(StorageError) {
         try SnapshotChunk.read(chunk) { (header, bytes) throws(StorageError) in
             while let item = awaited.first, item.page < header.page { awaited.removeFirst() }
@@ -53,18 +52,18 @@ public final class PageRepair {
         }
     }
 
-    /// The first entry of the log that `replay` needs, and the last; nil if there is none.
+    /// The range of log entries that `replay` needs to update outdated copies; nil if there are none to replay.
     ///
-    /// - Parameter first: where this store's log begins. A copy from before may do all the same: its sender may have
-    ///   seen later entries that left the page alone.
+    /// - Parameter first: the first index in the local log. An older copy may still be usable, because the entries
+    ///   between it and `first` may not have changed the page.
     public func missingEntries(logBeginsAt first: UInt64) -> ClosedRange<UInt64>? {
         guard let last = outdated.map(\.targetIndex).max(), first <= last else { return nil }
         return max(first, outdated.reduce(last) { min($0, $1.image.index + 1) })...last
     }
 
-    /// Lays what an entry changed over the older copies; entries come in order, and without gaps.
+    /// Applies an entry's changes to the outdated copies; entries must be passed in order and without gaps.
     ///
-    /// - Throws: `corrupt` if these are not the bytes of an entry that changes pages.
+    /// - Throws: `corrupt` if the payload is not a valid page entry.
     public func replay(index: UInt64, payload: [UInt8]) throws(StorageError) {
         let isRead = payload.withUnsafeBytes { all in
             guard let start = all.baseAddress else { return false }
@@ -114,11 +113,10 @@ public final class PageRepair {
         }
     }
 
-    /// Writes the pages that are whole now to the file.
+    /// Writes the pages that now have the expected checksum to the file, and returns their numbers in ascending order.
     ///
-    /// No checkpoint may run (`PageStore.holdCheckpoints`).
-    /// - Returns: which they are, ascending.
-    /// - Throws: as `PageStore.repair`.
+    /// Checkpoints must be paused (`PageStore.holdCheckpoints`).
+    /// - Throws: the errors of `PageStore.repair`.
     public func finish() throws(StorageError) -> [UInt32] {
         let repaired = (current + outdated.map(\.image))
             .filter { store.expected(of: $0.page)?.hash == $0.computedHash }

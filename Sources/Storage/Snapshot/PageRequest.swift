@@ -1,17 +1,15 @@
-// PageRequest.swift: single pages that a member's file has lost, as another member is asked for them.
-// Belongs here: the question, its bytes, and the answer's pieces. Never here: what becomes of the answer
-// (PageRepair.swift), connections.
-// Why by entry: what a page is after an entry is the same on every member, so that one which is behind, or which is
-// damaged itself, can help as well. Integers are little-endian.
+// PageRequest.swift: a request to another member for copies of corrupt pages.
+// Belongs here: the request, its encoding, and the response's chunks. Never here: repair (PageRepair.swift), transport.
+// Pages are requested by log index, because a page at a given index is identical on every member. A member that lags or
+// has corrupt pages of its own can therefore still help. Integers are little-endian.
 
 internal import Synchronization
 
-/// Single pages of the database, each as the entry left it that changed it last.
+/// A list of requested pages, each identified by its number and by the entry that last changed it.
 public struct PageRequest: Equatable, Sendable {
-    /// One of them.
     struct Item: Equatable, Sendable {
         var page: UInt32
-        /// The entry; older versions are of use as well.
+        /// The index of the entry that last changed the page; older versions are accepted too.
         var index: UInt64
     }
 
@@ -25,10 +23,10 @@ public struct PageRequest: Equatable, Sendable {
         self.items = items
     }
 
-    /// Whether no page can be mended like this.
+    /// Whether the request is empty, so that no page can be repaired individually.
     public var isEmpty: Bool { items.isEmpty }
 
-    /// The bytes for the other member.
+    /// Encodes the request for the wire.
     public func encoded() -> [UInt8] {
         var bytes: [UInt8] = [Self.version]
         bytes.reserveCapacity(3 + items.count * 12)
@@ -40,7 +38,7 @@ public struct PageRequest: Equatable, Sendable {
         return bytes
     }
 
-    /// Reads the bytes back; nil if they are not such a question.
+    /// Decodes a request; nil if the bytes are malformed.
     public init?(decoding bytes: [UInt8]) {
         let read = bytes.withUnsafeBytes { all -> [Item]? in
             guard let start = all.baseAddress else { return nil }
@@ -66,21 +64,21 @@ public struct PageRequest: Equatable, Sendable {
     }
 }
 
-/// The copies that a member has for another one, in bounded pieces; confined to one thread at a time.
+/// Produces the response to a `PageRequest` in bounded chunks; confined to one thread at a time.
 public struct PageCopies {
     private let store: PageStore
     private var remaining: ArraySlice<PageRequest.Item>
 
-    /// Copies out of a store, for a question that another member asked.
+    /// Prepares to serve another member's request from `store`.
     public init(_ request: PageRequest, from store: PageStore) {
         self.store = store
         remaining = request.items[...]
     }
 
-    /// The next piece, at most `bytesMax` long unless one page alone is longer; nil at the end.
+    /// Returns the next chunk, at most `bytesMax` long unless a single page exceeds that; nil at the end.
     ///
-    /// Pages of which this member has nothing that old, or no good copy, are left out.
-    /// - Throws: `busy` before recovery is complete, or if there are too many readers.
+    /// A page is omitted if this member has no intact copy at or before the requested index.
+    /// - Throws: `recovering` before recovery is complete; `queueFull` if there are too many readers.
     public mutating func next(bytesMax: Int) throws(StorageError) -> [UInt8]? {
         var writer = SnapshotChunkWriter()
         while writer.hasSpace(bytesMax: bytesMax), let item = remaining.popFirst() {
@@ -98,7 +96,7 @@ public struct PageCopies {
         do throws(StorageError) {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
-            // Damage here is this member's own affair, and was noted by whoever met it.
+            // Skip the page: local corruption is recorded where it is detected, and is not the requester's problem.
             if error.isTransient { throw error }
             return nil
         }
@@ -106,11 +104,11 @@ public struct PageCopies {
 }
 
 extension PageStore {
-    /// What to ask another member for, to mend bad pages of the file; any thread.
+    /// Builds the request for repairing corrupt pages of the file from another member; any thread.
     ///
-    /// Not for pages of which memory has newer versions: it may be one of those that is bad, and only a new start gets
-    /// rid of it. Nor for those that a torn checkpoint has left.
-    /// - Parameter corruptPages: pages that were found bad, in any order.
+    /// Omits pages that an interrupted checkpoint may have torn, and pages with versions in memory: the corrupt copy
+    /// may be such a version, which only a restart discards.
+    /// - Parameter corruptPages: pages that were found corrupt, in any order.
     public func request(for corruptPages: [UInt32]) -> PageRequest {
         withLock { shared in
             var items: [PageRequest.Item] = []

@@ -1,19 +1,18 @@
-// PageStore+NeighborScan.swift: bad pages near those that were found, so that one snapshot mends them all.
-// Belongs here: where to look, in which order, and how far. Never here: judging a page (Pages/PageStore+Scrub.swift),
-// how long it may take.
-// Why: disks go bad in stretches, a reader meets one page at a time, and each repair ends with a new start of the node.
+// PageStore+NeighborScan.swift: finds corrupt pages near known ones, so that one snapshot repairs them all.
+// Belongs here: the scan's order and extent. Never here: verifying a page (Pages/PageStore+Scrub.swift), time limits.
+// Disks fail in contiguous regions, but readers find one bad page at a time, and each snapshot repair needs a restart.
 
 extension PageStore {
-    /// Pages that are known to be bad, with those that are bad around them; any thread.
+    /// Scans around known corrupt pages for more corruption; any thread.
     ///
-    /// Looks at 256 pages before and after each, and goes on like that from those that turn up. Pages that can't be
-    /// judged now are not named: of most, memory has a newer version, which a snapshot brings in any case; the others
-    /// are left to the next search. But their bytes do not match either, so this one goes on from them too.
+    /// Scans 256 pages on each side of each known page, and likewise around each new mismatch. Inconclusive mismatches
+    /// extend the scan but are not returned: most have a newer version in memory, which a snapshot includes anyway, and
+    /// the next scan finds the rest.
     /// - Parameters:
-    ///   - known: pages that were found bad, in any order.
-    ///   - mayContinue: asked before each read of 64 KiB; once it says no, what was found so far is the answer.
-    /// - Returns: `known`, then the others; no more of them than one request for a snapshot may name.
-    /// - Throws: as `scrub`.
+    ///   - known: pages that were found corrupt, in any order.
+    ///   - mayContinue: called before each 64 KiB read; returning false stops the scan with the results so far.
+    /// - Returns: `known`, followed by newly found pages up to the limit of one snapshot request.
+    /// - Throws: the errors of `scrub`.
     public func corruptPages(
         near known: [UInt32], while mayContinue: () -> Bool
     ) throws(StorageError) -> [UInt32] {
@@ -30,13 +29,13 @@ extension PageStore {
     }
 }
 
-/// The runs of pages to look at, numbered from 0: each once, the nearest first.
+/// The queue of page runs to scan, numbered from 0; each is scanned once, nearest first.
 private struct NeighborRuns {
-    /// Few, for a disk may take seconds for each page that it can't read.
+    /// Kept small, because a disk may take seconds for each unreadable page.
     static let runPages = 16
-    /// Runs that are looked at before and after a bad one: 256 pages.
+    /// Runs to scan on each side of a corrupt run: 256 pages.
     private static let runsEachSide = 16
-    /// Runs that are looked at in all: 256 MiB, for bad pages may be spread thinly over a large file.
+    /// The total number of runs to scan, 256 MiB; needed because corrupt pages may be scattered over a large file.
     private static let runsMax = 4096
 
     private let runs: Range<Int>

@@ -1,17 +1,16 @@
 // SnapshotBaseline.swift: the pages that a snapshot's receiver already has, so that only the rest is sent.
 // Belongs here: the baseline, its encoding, its use by the sender. Never here: where the pages are stored.
-// Source of the layout: Docs.docc/Pages.md, "Snapshots between members". Integers are
-// little-endian.
+// Source of the layout: Docs.docc/Pages.md, "Snapshots between members". Integers are little-endian.
 
 /// Which pages a receiver has, and as of which log index.
 ///
-/// A page needs to be sent if the entry that last changed it is newer than that.
+/// A page must be sent if it was last changed after the index of its segment.
 public struct SnapshotBaseline: Equatable, Sendable {
-    /// A run of pages that are all as of one index.
+    /// A range of pages that the receiver has as of the same log index.
     public struct Segment: Equatable, Sendable {
-        /// The last page of the run; it begins after the last page of the segment before.
+        /// The last page of the range, which begins after the previous segment's last page.
         public var throughPage: UInt32
-        /// The pages are as of this index of the committed log; 0: the receiver lacks them.
+        /// The committed log index as of which the receiver has the pages; 0 if it lacks them.
         public var index: UInt64
 
         /// Creates a segment.
@@ -23,12 +22,12 @@ public struct SnapshotBaseline: Equatable, Sendable {
 
     static let version: UInt8 = 1
 
-    /// Ascending by page; the receiver lacks what lies beyond the last.
+    /// The segments in page order; the receiver lacks all pages after the last segment.
     public private(set) var segments: [Segment]
-    /// Pages that are sent in any case, ascending: the receiver found its copy corrupt.
+    /// Pages to send regardless of their index because the receiver's copy is corrupt, ascending.
     public private(set) var wanted: [UInt32]
 
-    /// Nothing: every page is sent.
+    /// The baseline of a receiver that has no pages, so that every page is sent.
     public static let empty = SnapshotBaseline(segments: [], wanted: [])
 
     private init(segments: [Segment], wanted: [UInt32]) {
@@ -36,11 +35,11 @@ public struct SnapshotBaseline: Equatable, Sendable {
         self.wanted = wanted
     }
 
-    /// Whole pages of a state, but for those that are wanted.
+    /// Creates the baseline of a receiver that has all pages of `state` except `wanted`.
     ///
-    /// Nil if more are wanted than one request may name: then ask for everything.
+    /// Returns nil if `wanted` exceeds the limit of one request; request a full snapshot instead.
     /// - Parameters:
-    ///   - state: what the receiver's database file stands at.
+    ///   - state: the state of the receiver's database file.
     ///   - wanted: pages of the file that were found corrupt, in any order.
     public init?(_ state: StoreState, wanted: [UInt32] = []) {
         segments = []
@@ -51,10 +50,10 @@ public struct SnapshotBaseline: Equatable, Sendable {
         guard addWanted(wanted) else { return nil }
     }
 
-    /// The newest index of any segment: an older state cannot be laid over this.
+    /// The newest index of any segment; a snapshot of an older state cannot be applied to this baseline.
     public var newestIndex: UInt64 { segments.reduce(0) { max($0, $1.index) } }
 
-    /// Says that the pages through `page` are now as of `index`, which is not older than any.
+    /// Records that the pages through `page` are now as of `index`, which must be at least `newestIndex`.
     mutating func advance(throughPage page: UInt32, index: UInt64) {
         precondition(index >= newestIndex, "\(index) is older than \(newestIndex)")
         segments.removeAll { $0.throughPage <= page }
@@ -62,14 +61,13 @@ public struct SnapshotBaseline: Equatable, Sendable {
         while segments.count > PageLimits.snapshotSegmentsMax { mergeFirst() }
     }
 
-    /// Joins the first two segments; the older index makes the sender send too much, never too
-    /// little.
+    /// Merges the first two segments; keeping the older index may resend pages but never omits one.
     private mutating func mergeFirst() {
         segments[1].index = min(segments[0].index, segments[1].index)
         segments.removeFirst()
     }
 
-    /// Adds pages to the list of the wanted; false if they are too many.
+    /// Adds pages to `wanted`; returns false if the list then exceeds its limit.
     mutating func addWanted(_ pages: [UInt32]) -> Bool {
         let all = (wanted + pages).sorted()
         wanted = []
@@ -77,12 +75,11 @@ public struct SnapshotBaseline: Equatable, Sendable {
         return wanted.count <= PageLimits.snapshotWantedMax
     }
 
-    /// Takes pages off the list of the wanted.
     mutating func removeWanted(where isHere: (UInt32) -> Bool) {
         wanted.removeAll(where: isHere)
     }
 
-    /// The bytes for the sender and for the staging's manifest.
+    /// Encodes the baseline for the sender and for `SnapshotManifest`.
     public func encoded() -> [UInt8] {
         var bytes: [UInt8] = [Self.version]
         bytes.reserveCapacity(4 + segments.count * 12 + wanted.count * 4)
@@ -96,7 +93,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
         return bytes
     }
 
-    /// Reads the bytes back; nil if they are not such a statement.
+    /// Decodes a baseline; nil if the bytes are malformed.
     public init?(decoding bytes: [UInt8]) {
         let read = bytes.withUnsafeBytes { all -> SnapshotBaseline? in
             guard let start = all.baseAddress else { return nil }
@@ -132,7 +129,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
     }
 }
 
-/// The sender's walk along a receiver's statement; pages are asked about in ascending order.
+/// The sender's cursor over a receiver's baseline; pages must be queried in ascending order.
 struct SnapshotSelection {
     private let baseline: SnapshotBaseline
     private var segment = 0
@@ -154,14 +151,12 @@ struct SnapshotSelection {
 }
 
 extension PageStore {
-    /// What this store's database file can contribute to a snapshot; any thread.
+    /// The baseline that describes this store's database file to a snapshot sender; any thread.
     ///
-    /// A checkpoint that is under way, or was interrupted or failed, does no harm: the file is then
-    /// of the old index and partly of a newer one, and every page in which the two differ was
-    /// changed after the old index, so that the snapshot of any state that is not older than the
-    /// checkpoint brings it. Installing makes sure that it is not older.
-    /// - Parameter corrupt: pages that `scrub`, or a reader, found bad.
-    /// - Returns: nil if there are too many of them: a whole snapshot is needed.
+    /// A running, interrupted or failed checkpoint is harmless. It touches only pages that changed after the baseline's
+    /// index, and any snapshot at least as new as that checkpoint includes them. Installation rejects older snapshots.
+    /// - Parameter corrupt: pages that `scrub` or a reader found corrupt.
+    /// - Returns: nil if there are too many corrupt pages, in which case a full snapshot is needed.
     public func snapshotBaseline(corrupt: [UInt32] = []) -> SnapshotBaseline? {
         SnapshotBaseline(checkpointState, wanted: corrupt)
     }

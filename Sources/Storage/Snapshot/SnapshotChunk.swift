@@ -1,27 +1,24 @@
-// SnapshotChunk.swift: some pages of a snapshot as they travel between members.
-// Belongs here: bytes, bounds, the check of each page against its hash. Never here: which pages,
-// where they go.
-// Source of the layout: Docs.docc/Pages.md, "Snapshots between members". Integers are
-// little-endian.
+// SnapshotChunk.swift: the wire format of a group of snapshot pages.
+// Belongs here: encoding, bounds, verifying page hashes. Never here: selecting or storing pages.
+// Source of the layout: Docs.docc/Pages.md, "Snapshots between members". Integers are little-endian.
 
 internal import CLZ4
 
-/// What stands in front of a page in a piece.
+/// The header that precedes each page in a chunk.
 struct SnapshotPageHeader: Equatable {
     static let bytes = 22
 
     var page: UInt32
-    /// The index of the entry that last changed it.
+    /// The index of the entry that last changed the page.
     var index: UInt64
-    /// `PageHash` of its bytes.
+    /// The `PageHash` of the page.
     var hash: UInt64
 }
 
-/// Builds one piece.
 struct SnapshotChunkWriter: ~Copyable {
     static let version: UInt8 = 1
     static let headerBytes = 3
-    /// The most that one page takes.
+    /// The maximum encoded size of one page.
     static let pageBytesMax = SnapshotPageHeader.bytes + PageLimits.pageBytes
 
     private(set) var bytes: [UInt8] = [version, 0, 0]
@@ -32,7 +29,7 @@ struct SnapshotChunkWriter: ~Copyable {
         buffer.deallocate()
     }
 
-    /// Whether another page fits for certain.
+    /// Whether another page fits even if it does not compress; an empty chunk always accepts one page.
     func hasSpace(bytesMax: Int) -> Bool {
         count == 0
             || (count < PageLimits.chunkPagesMax && bytes.count + Self.pageBytesMax <= bytesMax)
@@ -57,7 +54,6 @@ struct SnapshotChunkWriter: ~Copyable {
         count += 1
     }
 
-    /// The piece.
     consuming func finish() -> [UInt8] {
         bytes[1] = UInt8(truncatingIfNeeded: count)
         bytes[2] = UInt8(truncatingIfNeeded: count >> 8)
@@ -66,9 +62,9 @@ struct SnapshotChunkWriter: ~Copyable {
 }
 
 enum SnapshotChunk {
-    /// Reads a piece, giving each page's bytes as they are in the database, aligned to 8.
+    /// Decodes a chunk and calls `each` with every decompressed page, 8-byte aligned.
     ///
-    /// - Throws: `corrupt` if these are not a piece's bytes, or a page is not what its hash says.
+    /// - Throws: `corrupt` if the chunk is malformed or a page does not match its hash.
     static func read(
         _ chunk: [UInt8],
         _ each: (SnapshotPageHeader, UnsafeRawPointer) throws(StorageError) -> Void

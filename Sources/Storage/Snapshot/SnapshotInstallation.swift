@@ -1,35 +1,31 @@
-// SnapshotInstallation.swift: a snapshot that is complete becomes the database, when a process
-// starts.
-// Belongs here: what is looked at before, the order of writes and syncs. Never here: receiving
-// (SnapshotStaging).
-// Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Invariants: nothing
-// is written before all of it was proved; the manifest goes last, so that any crash before leads
-// here again.
+// SnapshotInstallation.swift: installs a fully received snapshot as the database at process startup.
+// Belongs here: the checks, and the order of writes and syncs. Never here: receiving (SnapshotStaging.swift).
+// Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Invariants: nothing is written before
+// the whole snapshot is verified; the manifest is removed last, so that an interrupted installation is repeated.
 
-/// What became of a snapshot when a process started.
+/// The outcome of trying to install a snapshot at startup.
 public enum SnapshotInstallation: Equatable, Sendable {
-    /// There was none, or not all of it; what there is may be resumed.
+    /// There was no complete snapshot; a partial transfer may be resumed.
     case nothing
-    /// Database and log stand at this state now; the log may have entries after it.
+    /// The database is now at this state, and the log continues from it, possibly with later entries.
     case installed(StoreState)
-    /// It was of no use and was dropped; database and log are as they were.
+    /// The snapshot was unusable and was deleted; the database and the log are unchanged.
     case discarded(reason: String)
 }
 
 extension SnapshotStaging {
-    /// Installs a snapshot that `finish` completed; without one it only looks.
+    /// Installs the snapshot that `finish` completed, if there is one.
     ///
-    /// Called at every start, after `LogStore.open` and before anything else is done with the log,
-    /// and before `PageStore.open`, which gets `log.contents.checkpointIntent`. After a crash or a
-    /// failure it is called again and does the rest.
+    /// Call at every startup, directly after `LogStore.open` and before passing `log.contents.checkpointIntent` to
+    /// `PageStore.open`. After a crash or failure, calling it again completes the installation.
     /// - Parameters:
-    ///   - disk: where the files are.
-    ///   - directory: the one with `db`, `db.pages` and `db.meta`; it exists.
-    ///   - log: just opened, without a writer yet. It goes on after the snapshot: entries that the
-    ///     snapshot contradicts go, term and vote stay.
-    /// - Returns: `discarded` also if there is no space for it: the old database is whole then.
-    /// - Throws: `disk`; `corrupt` if a committed entry of the log contradicts the snapshot;
-    ///   `incompatible` if the database is of another format.
+    ///   - disk: the file system.
+    ///   - directory: the existing directory that holds `db`, `db.pages` and `db.meta`.
+    ///   - log: a newly opened log without a writer. Entries that conflict with the snapshot are removed; the term and
+    ///     vote are kept.
+    /// - Returns: the outcome; a lack of disk space yields `discarded` and leaves the old database intact.
+    /// - Throws: `disk`; `corrupt` if a committed log entry conflicts with the snapshot; `incompatible` if the database
+    ///   format is unsupported.
     public static func installIfComplete(
         disk: any Disk, directory: String, log: LogStore
     ) throws(StorageError) -> SnapshotInstallation {
@@ -46,14 +42,14 @@ extension SnapshotStaging {
             return .discarded(reason: reason)
         }
         try log.checkAlignment(index: manifest.state.index, term: manifest.state.term)
-        // The process that gave the manifest its name may have died before it was durable. Were it lost with the
-        // power from here on, the old database would be half written over, and no start would do the rest.
+        // The previous process may have died before syncing the manifest's rename. If a power failure undid the rename
+        // during installation, the database would stay half overwritten, and no later startup would finish the job.
         try onDisk { () throws(DiskError) in try disk.syncDirectory(folder(directory)) }
         let firstNewPage: UInt32
         do throws(StorageError) {
             firstNewPage = try work.growDatabase()
         } catch .disk(.full) where work.hasDatabase {
-            // Kept, it would itself fill the disk, and no start would ever come to its end.
+            // Keeping the snapshot would keep the disk full, and every later startup would fail in the same way.
             try discard(disk: disk, directory: directory)
             return .discarded(reason: "there is no space for it")
         }
@@ -63,8 +59,7 @@ extension SnapshotStaging {
         return .installed(manifest.state)
     }
 
-    /// Whether an incomplete snapshot is of no more use: it has no manifest, or the log has brought
-    /// the database past it.
+    /// Whether staged pages are obsolete, because they have no manifest or the database has caught up through the log.
     private static func isLeftover(
         _ manifest: SnapshotManifest?, _ disk: any Disk, _ directory: String
     ) throws(StorageError) -> Bool {
@@ -82,10 +77,11 @@ extension SnapshotStaging {
 }
 
 extension PageStore {
-    /// Whether a snapshot lies ready that the next start installs, and that has all up to `index`.
+    /// Whether a complete snapshot at or after `index` is staged for the next startup; false if that cannot be
+    /// determined.
     ///
-    /// It writes over whatever a checkpoint to there has changed: one that is under way may be given
-    /// up. False also if that can't be found out.
+    /// Such a snapshot overwrites every page that a checkpoint up to `index` writes, so that checkpoint can be
+    /// abandoned.
     public func hasSnapshotReady(through index: UInt64) -> Bool {
         do throws(StorageError) {
             let found = try SnapshotManifest.load(
@@ -97,7 +93,6 @@ extension PageStore {
     }
 }
 
-/// The steps of one installation.
 private struct SnapshotInstall {
     private let disk: any Disk
     private let directory: String
@@ -105,10 +100,10 @@ private struct SnapshotInstall {
     private let database: any DiskFile
     private let side: SideFile
     private let meta: MetaFile
-    /// What the database file stands at, or nil if that cannot be known.
+    /// The state of the existing database file, or nil if `db.meta` has no valid slot.
     private let found: StoreState?
     private let stagedFile: any DiskFile
-    /// Nil if the staged pages are not what was staged.
+    /// Nil if the staged pages fail verification.
     private let staged: StagedPages?
 
     init(disk: any Disk, directory: String, manifest: SnapshotManifest) throws(StorageError) {
@@ -133,10 +128,10 @@ private struct SnapshotInstall {
             stagedFile, count: manifest.records, pageCount: manifest.state.pageCount)
     }
 
-    /// Why the snapshot must not be installed, or nil.
+    /// The reason why the snapshot must not be installed, or nil if it can be.
     ///
-    /// A checkpoint may have moved the database file on since the snapshot began, or be half done.
-    /// Up to the snapshot's index that is harmless; beyond, the file has what the snapshot lacks.
+    /// A complete or partial checkpoint may have advanced the file since the transfer began. That is harmless up to the
+    /// snapshot's index; a later checkpoint has written changes that the snapshot would not overwrite.
     func rejectionReason(_ log: RecoveredLog) throws(StorageError) -> String? {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return nil }
@@ -168,22 +163,20 @@ private struct SnapshotInstall {
         }
     }
 
-    /// Whether there is a database to go on with if this one cannot be installed.
+    /// Whether an old database exists to fall back on if the snapshot cannot be installed.
     var hasDatabase: Bool { found != nil }
 
-    /// Writes the pages that lie past the end of the old files, and so takes all the space there is need of.
+    /// Writes the pages past the end of the old files, which allocates all the disk space that installation needs.
     ///
-    /// Until it has returned nothing of the old database is written over. After a crash behind that nothing
-    /// has to grow any more.
-    /// - Returns: the first page that it wrote.
+    /// Nothing in the old database is overwritten until this returns, so running out of space leaves it intact.
+    /// - Returns: the number of the first page past the old end.
     func growDatabase() throws(StorageError) -> UInt32 {
         let growth = try manifest.state.growth(of: database, side)
         try onDisk { () throws(DiskError) in
             guard try disk.freeBytes(directory) >= growth else { throw .full(path: directory) }
         }
         if found == nil {
-            // Until the end it is an empty store, whatever lies in the files; and no later write of
-            // a slot needs space.
+            // Mark the store as empty until installation completes, and preallocate both meta slots.
             try meta.store(.empty)
             try meta.store(.empty)
         }
@@ -198,7 +191,7 @@ private struct SnapshotInstall {
         return first
     }
 
-    /// Brings the rest of the database file and what belongs to it to the snapshot's state.
+    /// Writes the remaining pages, records the snapshot's state in `db.meta`, and truncates the files.
     func writeDatabase(before firstNewPage: UInt32) throws(StorageError) {
         try writePages(1..<firstNewPage)
         try meta.store(manifest.state)
@@ -208,7 +201,7 @@ private struct SnapshotInstall {
         try side.truncate(pageCount: manifest.state.pageCount)
     }
 
-    /// Writes the staged ones of some pages in order, neighbours together, with their entries; durably.
+    /// Durably writes the staged pages in a range and their `db.pages` entries, combining consecutive pages.
     private func writePages(_ pages: Range<UInt32>) throws(StorageError) {
         guard let staged else { preconditionFailure("installing what was not read back") }
         let records = StagedRecords(capacity: 1)

@@ -1,11 +1,10 @@
-// SnapshotManifest.swift: how far a snapshot under way has come, in one small file.
-// Belongs here: its bytes, replacing it as a whole. Never here: pages (StagedPages.swift).
+// SnapshotManifest.swift: a small file that records the progress of an incoming snapshot.
+// Belongs here: the encoding, atomic replacement. Never here: pages (StagedPages.swift).
 // Source of the layout: Docs.docc/Pages.md, "incoming". Integers are little-endian.
-// Invariant: what it promises was made durable before it.
+// Invariant: the staged pages that a manifest counts are synced before the manifest is written.
 
 internal import CChecksum
 
-/// What is known of the staged pages.
 struct SnapshotManifest: Equatable {
     private static let magic: UInt64 = 0x5041_4E53_5452_414D
     private static let completeFlag: UInt8 = 1
@@ -13,21 +12,21 @@ struct SnapshotManifest: Equatable {
         16 + 2 * StoreState.bytes + 4 + PageLimits.snapshotSegmentsMax * 12
         + PageLimits.snapshotWantedMax * 4 + 4
 
-    /// Every page is here or in the database file: it can be installed.
+    /// Whether every page is either staged or in the database file, so that the snapshot can be installed.
     var isComplete: Bool
-    /// What the database file stood at when the first page came; `empty` if none of it is used.
+    /// The state of the local database file when the transfer began; `empty` if no local pages are reused.
     var base: StoreState
-    /// The state that the newest pages are of.
+    /// The sender's state in the latest attempt.
     var state: StoreState
-    /// How many records of the file `pages` count.
+    /// The number of valid records in the file `pages`.
     var records: UInt32
-    /// What to tell a sender in order to go on.
+    /// The baseline to send in order to resume the transfer.
     var baseline: SnapshotBaseline
 
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(Self.magic)
-        // A release ignores the snapshot of a format that it does not know.
+        // Storing the format here makes a release ignore snapshots in a format that it does not support.
         bytes.append(state.header.format.version)
         bytes.append(isComplete ? Self.completeFlag : 0)
         bytes.append(UInt16(0))
@@ -51,7 +50,7 @@ struct SnapshotManifest: Equatable {
         self.baseline = baseline
     }
 
-    /// Reads the bytes back; nil if they are not a manifest.
+    /// Decodes a manifest; nil if the bytes are malformed.
     init?(_ bytes: [UInt8]) {
         let read = bytes.withUnsafeBytes { all -> SnapshotManifest? in
             guard let start = all.baseAddress, all.count > 4 else { return nil }
@@ -78,7 +77,7 @@ struct SnapshotManifest: Equatable {
 
     private static func path(_ folder: String) -> String { folder + "/manifest" }
 
-    /// The manifest in a folder; nil if there is none, or none of this version that is whole.
+    /// Loads the manifest in a folder; nil if it is missing, corrupt or in an unsupported format.
     static func load(_ disk: any Disk, _ folder: String) throws(StorageError) -> SnapshotManifest? {
         do throws(DiskError) {
             guard try disk.exists(path(folder)) else { return nil }
@@ -102,7 +101,7 @@ struct SnapshotManifest: Equatable {
         try disk.syncDirectory(folder)
     }
 
-    /// Takes the manifest away, durably: what else is in the folder means nothing then.
+    /// Durably removes the manifest, which invalidates the other files in the folder.
     static func remove(_ disk: any Disk, _ folder: String) throws(DiskError) {
         try disk.remove(path(folder))
         try disk.remove(path(folder) + ".tmp")

@@ -1,15 +1,13 @@
-// SnapshotSource.swift: the pages of one committed state that a receiver lacks, in bounded pieces.
-// Belongs here: choosing and reading pages on the sender. Never here: connections, pace, the
-// receiver.
-// Source: Docs.docc/Pages.md, "Snapshots between members". Invariant: which entry last changed a
-// page as of the pin never changes, so pages are counted first and found again when sent.
+// SnapshotSource.swift: produces the pages of one committed state that a receiver lacks, in bounded chunks.
+// Belongs here: selecting and reading pages on the sender. Never here: connections, pacing, the receiver.
+// Source: Docs.docc/Pages.md, "Snapshots between members". Invariant: in a pinned state, the index of each page's last
+// change is fixed, so counting and sending select the same pages.
 
 internal import Synchronization
 
 /// Reads a pinned state for one receiver; confined to one thread at a time.
 ///
-/// The pin lasts as long as the object, and with it the versions in memory that it needs: see
-/// `isTooOld`.
+/// The pin, and the page versions that it retains in memory, last as long as this object; see `isTooOld`.
 public final class SnapshotSource {
     private let store: PageStore
     private let slot: UnsafeMutablePointer<ReaderSlot>
@@ -17,11 +15,11 @@ public final class SnapshotSource {
         byteCount: PageLimits.pageBytes, alignment: 64)
     private var selection: SnapshotSelection
     private var nextPage: UInt32 = 1
-    /// The state that the receiver ends with; it goes ahead of the pieces.
+    /// The state that the receiver ends up with; it is sent before the chunks.
     public let state: StoreState
-    /// How many pages the pieces have in all.
+    /// The total number of pages in all chunks.
     public let pagesToSend: Int
-    /// How many of them were read so far.
+    /// The number of pages that `next` has returned so far.
     public private(set) var pagesSent = 0
 
     init(
@@ -40,10 +38,10 @@ public final class SnapshotSource {
         buffer.deallocate()
     }
 
-    /// The next piece, at most `bytesMax` long unless one page alone is longer; nil at the end.
+    /// Returns the next chunk, at most `bytesMax` long unless a single page exceeds that; nil at the end.
     ///
-    /// - Throws: `corruptPage` or `disk` if this member cannot read a page: the receiver has to ask
-    ///   another one. What was sent before is good.
+    /// - Throws: `corruptPage` or `disk` if a page cannot be read. Earlier chunks remain valid, and the receiver must
+    ///   get the rest from another member.
     public func next(bytesMax: Int) throws(StorageError) -> [UInt8]? {
         var writer = SnapshotChunkWriter()
         store.readers.enter(slot)
@@ -53,7 +51,7 @@ public final class SnapshotSource {
         {
             let page = nextPage
             nextPage += 1
-            // Buffers that others let go of must not wait for a long walk over unchanged pages.
+            // Refresh the epoch, so that a long scan over unchanged pages does not delay freeing retired buffers.
             if page % Self.pagesPerEpoch == 0 { store.readers.enter(slot) }
             let index = store.lastChange(of: page, at: state.index)
             guard selection.needs(page, changedAt: index) else { continue }
@@ -64,10 +62,10 @@ public final class SnapshotSource {
         return writer.count == 0 ? nil : writer.finish()
     }
 
-    /// Whether this pin keeps more page versions in memory than the owner can afford.
+    /// Whether this pin retains too many page versions in memory.
     ///
-    /// True once checkpoints have gone past it, so that it is what keeps them, and all versions
-    /// take more than `overlayBytesMax`. Drop it then: the receiver resumes with a newer state.
+    /// True once a checkpoint has passed the pinned state and all versions together exceed `overlayBytesMax`. The
+    /// caller should then drop this source; the receiver resumes with a newer state.
     public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
         store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
@@ -93,11 +91,11 @@ public final class SnapshotSource {
 }
 
 extension PageStore {
-    /// Pins the committed state for a receiver that has some of it; any thread, on a follower too.
+    /// Pins the committed state to send the pages that `baseline` lacks; any thread, on leaders and followers.
     ///
-    /// Looks at every page's last change once, some nanoseconds each.
-    /// - Throws: `busy` before recovery is complete, if there are too many readers, or if the
-    ///   receiver has pages of a newer state than this member's.
+    /// Scans the last-change index of every page once, at a few nanoseconds each.
+    /// - Throws: `recovering` before recovery is complete; `queueFull` if there are too many readers; `busy` if the
+    ///   receiver has pages newer than this member's committed state.
     public func openSnapshotSource(
         for baseline: SnapshotBaseline
     ) throws(StorageError) -> SnapshotSource {
@@ -113,21 +111,21 @@ extension PageStore {
 
     /// The index of the entry that last changed a page as of `index`.
     ///
-    /// The caller has pinned `index` and is between `enter` and `leave`.
+    /// The caller must have pinned `index`, and be between `ReaderSlots.enter` and `leave`.
     func lastChange(of page: UInt32, at index: UInt64) -> UInt64 {
         let slot = table[page]
         while true {
             if let version = slot.pointee.version(at: index) { return version.index }
             let base = slot.pointee.baseIndex.load(ordering: .acquiring)
-            // As in `copy`: a checkpoint that goes past the pin hangs the old image in first.
+            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `baseIndex`.
             if slot.pointee.version(at: index) == nil { return base }
         }
     }
 
-    /// Copies a page as of `index` and returns its hash, which is compared with the bytes even if
-    /// they come from memory: what other members build on must be right.
+    /// Copies a page as of `index` and returns its hash, verifying even in-memory pages so that corruption cannot
+    /// spread.
     ///
-    /// Same conditions as `lastChange`; `output` has room for a page and is aligned to 8.
+    /// Has the same preconditions as `lastChange`; `output` must hold a page and be 8-byte aligned.
     func copyChecked(
         _ page: UInt32, at index: UInt64, to output: UnsafeMutableRawPointer
     ) throws(StorageError) -> UInt64 {
@@ -139,7 +137,7 @@ extension PageStore {
         return hash
     }
 
-    /// The hash of a page as of `index`; same conditions as `lastChange`.
+    /// The recorded hash of a page as of `index`; has the same preconditions as `lastChange`.
     func knownHash(of page: UInt32, at index: UInt64) -> UInt64 {
         let slot = table[page]
         while true {

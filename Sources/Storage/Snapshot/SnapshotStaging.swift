@@ -1,19 +1,14 @@
-// SnapshotStaging.swift: the receiver's side of a snapshot: pages gather beside the database until
-// all are there.
-// Belongs here: order, progress, when it is whole. Never here: connections, installing
-// (SnapshotInstallation.swift).
-// Source: Docs.docc/Pages.md, "Snapshots between members", with the argument why pages that were
-// not sent may be taken from the own file.
+// SnapshotStaging.swift: receives a snapshot, staging its pages next to the database until all have arrived.
+// Belongs here: ordering, progress, completeness. Never here: connections, installing (SnapshotInstallation.swift).
+// Source: Docs.docc/Pages.md, "Snapshots between members", which shows why unsent pages can come from the local file.
 //   idle --begin()--> receiving --add()--> receiving --finish()--> idle, complete
-//                     receiving --begin(), or anything that throws--> idle, to go on from `baseline`
-// Invariant: pages are staged without a gap: after a piece that was not taken, none of its attempt
-// is.
+//                     receiving --begin(), or anything that throws--> idle, to resume from `baseline`
+// Invariant: pages are staged without gaps; once a chunk is rejected, so are all later chunks of that attempt.
 
-/// A snapshot under way on disk, in the folder `incoming` of the data directory; confined to one
-/// thread at a time.
+/// A partly received snapshot in the data directory's `incoming` folder; confined to one thread at a time.
 ///
-/// The database is not touched and goes on serving. What was received outlives a broken connection
-/// and a restart: `baseline` then says where to go on, with the sender's state of that moment.
+/// The database is not modified and keeps serving. Received pages survive a broken connection or a restart; the
+/// transfer then resumes from `baseline`, with the sender's state at that time.
 public final class SnapshotStaging {
     /// The folder's name within the data directory.
     public static let folderName = "incoming"
@@ -22,19 +17,19 @@ public final class SnapshotStaging {
     private let directory: String
     private let folder: String
     private let pages: StagedPages
-    /// What of the own file is relied on; `empty` is nothing.
+    /// The state of the local database file whose pages are reused; `empty` if none are.
     private var base: StoreState
-    /// The newest state that pages are of; no older ones may come.
+    /// The newest state that any staged or reused page belongs to; attempts with an older state are refused.
     private var newest: StoreState
-    /// What was there before the present attempt.
+    /// The baseline before the current attempt.
     private var previousBaseline: SnapshotBaseline
-    /// The sender's state in the present attempt.
+    /// The sender's state in the current attempt; nil between attempts.
     private var attempt: StoreState?
-    /// The last page that came in the present attempt.
+    /// The last page received in the current attempt.
     private var lastPage: UInt32 = 0
-    /// What the manifest does not tell of.
+    /// Bytes staged since the manifest was last saved.
     private var unsavedBytes = 0
-    /// The first failure of the disk other than a full one: what it left behind is unknown.
+    /// The first permanent disk error, after which the contents of the staging files are unknown.
     private var failure: StorageError?
 
     private init(
@@ -52,16 +47,16 @@ public final class SnapshotStaging {
 
     static func folder(_ directory: String) -> String { "\(directory)/\(folderName)" }
 
-    /// Opens the staging of a data directory, with what an earlier attempt left if that is of use.
+    /// Opens the staging area of a data directory, keeping the pages of an earlier attempt if they are still usable.
     ///
-    /// Reads all of that back, so not on a thread that others wait for.
+    /// This reads and verifies all staged pages, so do not call it on a latency-sensitive thread.
     ///
     /// - Parameters:
-    ///   - disk: where the files are.
-    ///   - directory: the one with `db`, `db.pages` and `db.meta`.
-    ///   - base: `PageStore.checkpointState`; `StoreState.empty` if nothing of the database file
-    ///     can be relied on, as when it could not be opened, or `finish` found a contradiction.
-    ///   - corrupt: pages of the file that were found bad.
+    ///   - disk: the file system.
+    ///   - directory: the directory that holds `db`, `db.pages` and `db.meta`.
+    ///   - base: `PageStore.checkpointState`, or `StoreState.empty` if the database file cannot be trusted, for example
+    ///     because it could not be opened or `finish` found an inconsistency.
+    ///   - corrupt: pages of the database file that were found corrupt.
     /// - Throws: `disk`.
     public static func open(
         disk: any Disk, directory: String, base: StoreState, corrupt: [UInt32] = []
@@ -73,7 +68,7 @@ public final class SnapshotStaging {
         }
         let file = try onDisk { () throws(DiskError) in
             let file = try disk.open("\(folder)/pages", create: true)
-            // Before a manifest counts records in it.
+            // The file's directory entry must be durable before a manifest refers to its records.
             try disk.syncDirectory(folder)
             return file
         }
@@ -97,9 +92,9 @@ public final class SnapshotStaging {
             newest: trustedBase, previousBaseline: local ?? .empty)
     }
 
-    /// Takes away what is staged, as is due when the log has caught up without it.
+    /// Deletes the staged snapshot, for example after the member has caught up from the log instead.
     ///
-    /// No staging of this directory may be open.
+    /// No `SnapshotStaging` may be open on this directory.
     /// - Throws: `disk`.
     public static func discard(disk: any Disk, directory: String) throws(StorageError) {
         let folder = folder(directory)
@@ -110,9 +105,9 @@ public final class SnapshotStaging {
         }
     }
 
-    /// The same, unless another attempt could go on from there; false then.
+    /// Deletes the staged snapshot unless a later attempt could resume it; returns whether it was deleted.
     ///
-    /// None can if the database file, which stands at `index`, is as new, or if there is no manifest.
+    /// A snapshot can be resumed if it has a manifest and is newer than `index`, the index of the database file.
     /// - Throws: `disk`.
     public static func discard(
         supersededBy index: UInt64, disk: any Disk, directory: String
@@ -123,7 +118,7 @@ public final class SnapshotStaging {
         return true
     }
 
-    /// What to tell a sender, so that it sends the rest.
+    /// The baseline to give a sender, so that it sends only the missing pages.
     public var baseline: SnapshotBaseline {
         var baseline = previousBaseline
         if let attempt, lastPage > 0 {
@@ -133,11 +128,10 @@ public final class SnapshotStaging {
         return baseline
     }
 
-    /// Begins an attempt: the pieces that follow are of the sender's state, in the order of pages.
+    /// Begins an attempt; the chunks that follow must hold pages of the sender's `state`, in ascending order.
     ///
-    /// - Throws: `busy` if pages of a newer state are here: another sender has to be asked. `disk`
-    ///   after a failure that was final, or if there is no space for the snapshot and for the
-    ///   database that it becomes: what is staged is dropped then.
+    /// - Throws: `busy` if newer pages are already here, so that another sender is needed. `disk` after a permanent
+    ///   failure, or if the staged pages and the grown database would not fit; the latter drops all staged pages.
     public func begin(_ state: StoreState) throws(StorageError) {
         endAttempt()
         if let failure { throw failure }
@@ -146,7 +140,7 @@ public final class SnapshotStaging {
                 what: "the sender is at \(state.index), "
                     + "pages as of \(newest.index) are here already")
         }
-        // At least these come: the own file does not have them at all.
+        // A lower bound on the pages still to arrive: those past the end of the local file.
         let incomingPages = Int(state.pageCount) - Int(base.pageCount) - Int(pages.count)
         try checkSpace(
             for: state,
@@ -155,7 +149,7 @@ public final class SnapshotStaging {
         pages.reserve(pageCount: state.pageCount)
     }
 
-    /// Drops everything if the database could not grow to a state beside so many bytes more.
+    /// Drops all staged pages and throws unless the disk has space for the database's growth to `state` plus `bytes`.
     private func checkSpace(
         for state: StoreState, reserving bytes: UInt64
     ) throws(StorageError) {
@@ -180,17 +174,17 @@ public final class SnapshotStaging {
 
     private func current() throws(StorageError) -> StoreState {
         if let failure { throw failure }
-        // Not a mistake of the caller: pieces may be on their way when an attempt ends.
+        // This is not a programming error: chunks may still be in flight when an attempt ends.
         guard let attempt else { throw .busy(what: "no snapshot is being received") }
         return attempt
     }
 
-    /// Takes a piece; every 16 MiB progress is made durable.
+    /// Stages a chunk, and saves progress every 16 MiB.
     ///
-    /// Whatever it throws ends the attempt; another one goes on from `baseline`.
-    /// - Throws: `corrupt` if the piece is not what a sender may send next. `busy` if no attempt is
-    ///   under way, or if more was sent again than is allowed: everything is dropped then, and the
-    ///   next attempt brings all pages. `disk`, which is final unless it is full.
+    /// An error ends the attempt; the next attempt resumes from `baseline`.
+    /// - Throws: `corrupt` if the chunk is malformed or out of order. `busy` if no attempt is active, or if too many
+    ///   pages were resent, which drops all staged pages and forces a full transfer. `disk`, which is permanent unless
+    ///   the disk is full.
     public func add(_ chunk: [UInt8]) throws(StorageError) {
         let state = try current()
         do throws(StorageError) {
@@ -230,7 +224,7 @@ public final class SnapshotStaging {
         unsavedBytes += records.count
     }
 
-    /// What came again in later attempts must not fill the disk.
+    /// Restarts the transfer if pages resent by repeated attempts take too much disk space.
     private func checkBound(_ more: Int, _ state: StoreState) throws(StorageError) {
         let bound =
             PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.chunkPagesMax)
@@ -239,9 +233,9 @@ public final class SnapshotStaging {
         throw .busy(what: "a snapshot transfer was interrupted too often and restarts")
     }
 
-    /// Makes what came so far durable, as is due when a connection ends.
+    /// Makes the progress so far durable; call when a connection closes.
     ///
-    /// - Throws: `disk`, which is final unless it is full.
+    /// - Throws: `disk`, which is permanent unless the disk is full.
     public func save() throws(StorageError) {
         if let failure { throw failure }
         guard unsavedBytes > 0 else { return }
@@ -260,7 +254,7 @@ public final class SnapshotStaging {
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {
-            // The old manifest is still there, or the new one is.
+            // The manifest is replaced atomically, so either the old or the new version is intact.
             throw latch(error)
         }
         unsavedBytes = 0
@@ -272,15 +266,13 @@ public final class SnapshotStaging {
         return .disk(error)
     }
 
-    /// Ends the attempt, the sender having said that there is no more; the next start of the
-    /// process installs it.
+    /// Verifies the snapshot after the sender's last chunk, and marks it for installation at the next startup.
     ///
-    /// - Returns: the state that it will stand at.
-    /// - Throws: `corrupt` if these pages and those of the own file do not make the sender's
-    ///   database. All of it is dropped then, the own file is not relied on any more, and the next
-    ///   attempt brings everything. `busy` if no attempt is under way, or if the own file has gone
-    ///   past the snapshot, which is dropped. `disk`, which is final unless it is full; the snapshot
-    ///   is dropped too if the database has no space to become what it is.
+    /// - Returns: the state of the database after installation.
+    /// - Throws: `corrupt` if the staged and local pages do not add up to the sender's database, which drops all staged
+    ///   pages and forces a full transfer. `busy` if no attempt is active, or if the local file is now newer than the
+    ///   snapshot, which is then dropped. `disk`, which is permanent unless the disk is full; the snapshot is also
+    ///   dropped if the database has no space to grow.
     public func finish() throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {
@@ -308,7 +300,7 @@ public final class SnapshotStaging {
             .verify(pages)
     }
 
-    /// Drops everything, and relies on nothing of the own file from now on.
+    /// Drops all staged pages and stops reusing local pages, so that the next attempt is a full transfer.
     private func startOver() throws(StorageError) {
         do throws(DiskError) {
             try SnapshotManifest.remove(disk, folder)
@@ -327,10 +319,9 @@ public final class SnapshotStaging {
 }
 
 extension SnapshotManifest {
-    /// Whether to go on from here, for a caller whose database file stands at `local`.
+    /// Whether the transfer can be resumed when the database file is at state `local`.
     ///
-    /// Not if that file may not be relied on any more, and not if it is as new as what was
-    /// received.
+    /// It cannot if the file is older than or differs from `base`, or has caught up with the staged snapshot.
     fileprivate func isUseful(for local: StoreState) -> Bool {
         guard base.index <= local.index, base.index < local.index || base == local || base == .empty
         else { return false }
@@ -339,7 +330,7 @@ extension SnapshotManifest {
 }
 
 extension SnapshotBaseline {
-    /// The same with more pages wanted; nil if they are too many.
+    /// A copy with more pages added to `wanted`; nil if that exceeds the limit.
     fileprivate func addingWanted(_ more: [UInt32]) -> SnapshotBaseline? {
         var baseline = self
         return baseline.addWanted(more) ? baseline : nil

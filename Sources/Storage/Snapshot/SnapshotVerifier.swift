@@ -1,26 +1,25 @@
-// SnapshotVerifier.swift: whether staged pages and those of the own file make the sender's database.
-// Belongs here: sums over hashes. Never here: reading pages, deciding what to do about it.
-// Source: Docs.docc/Pages.md, "Snapshots between members": pages that were not sent have not
-// changed since the own file's index, also if a checkpoint has moved that file on meanwhile.
+// SnapshotVerifier.swift: checks that staged pages and reused local pages together form the sender's database.
+// Belongs here: combining page hashes. Never here: reading pages, acting on the outcome.
+// Source: Docs.docc/Pages.md, "Snapshots between members": pages that were not sent have not changed since the
+// baseline's index, even if a checkpoint has advanced the local file meanwhile.
 
-/// The parts of a proof; asked before a snapshot counts as complete, and again before it is
-/// installed.
+/// Verifies a snapshot before it is marked complete, and again before it is installed.
 struct SnapshotVerifier {
     enum Outcome: Equatable {
         case complete
-        /// The own file is past the snapshot already.
+        /// The local database file is already newer than the snapshot.
         case superseded
         case inconsistent(String)
     }
 
     let disk: any Disk
     let directory: String
-    /// What of the own file is relied on.
+    /// The state of the local database file whose pages are reused.
     let base: StoreState
     /// The sender's state.
     let state: StoreState
 
-    /// Looks at every page's hash once.
+    /// Combines the hashes of all staged and reused pages, and compares the result with the sender's database hash.
     func verify(_ staged: StagedPages) throws(StorageError) -> Outcome {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return .complete }

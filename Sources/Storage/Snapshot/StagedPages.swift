@@ -1,31 +1,30 @@
-// StagedPages.swift: the pages of a snapshot under way, appended to a file, and where each is.
-// Belongs here: records and the table of them. Never here: what they mean together
-// (SnapshotStaging).
-// Source of the layout: Docs.docc/Pages.md, "incoming". Of a page that came twice the later counts.
-// Memory: 12 bytes a page of the database, a third of what the page table takes.
+// StagedPages.swift: the append-only file of received snapshot pages, and its in-memory index.
+// Belongs here: records and their lookup table. Never here: the progress of the transfer (SnapshotStaging.swift).
+// Source of the layout: Docs.docc/Pages.md, "incoming". If a page was received twice, the later record wins.
+// The index takes 12 bytes per database page, about a third of the size of the page table.
 
 internal import CChecksum
 
-/// The file `pages` of the staging; confined to its owner's thread.
+/// The file `incoming/pages`; confined to its owner's thread.
 final class StagedPages {
     static let headerBytes = 24
     static let recordBytes = headerBytes + PageLimits.pageBytes
     private static let recordsPerRead = 64
 
     private let file: any DiskFile
-    /// How many records there are, durable or not.
+    /// The number of records, including those not yet synced.
     private(set) var count: UInt32 = 0
-    /// By page - 1: the number of its newest record plus one; 0 is none.
+    /// The 1-based number of each page's newest record, or 0 if it has none; indexed by page number minus one.
     private var recordNumbers: [UInt32] = []
-    /// By page - 1: the hash of that record's page.
+    /// The hash of each staged page; indexed by page number minus one.
     private var hashes: [UInt64] = []
 
-    /// Takes a file whose contents do not count.
+    /// Starts with no records, ignoring the file's existing contents.
     init(file: any DiskFile) {
         self.file = file
     }
 
-    /// Reads back `count` records and compares all checksums; nil if they are not what was written.
+    /// Reads and verifies the first `count` records; nil if any is missing or corrupt.
     static func load(
         _ file: any DiskFile, count: UInt32, pageCount: UInt32
     ) throws(StorageError) -> StagedPages? {
@@ -43,7 +42,6 @@ final class StagedPages {
         return pages
     }
 
-    /// Makes room in the table.
     func reserve(pageCount: UInt32) {
         let missing = Int(pageCount) - recordNumbers.count
         guard missing > 0 else { return }
@@ -65,7 +63,7 @@ final class StagedPages {
         return hashes[position]
     }
 
-    /// Writes records behind the last; none of them counts if that fails.
+    /// Appends records; if the write fails, none of them is registered.
     func append(_ records: [UInt8], _ headers: [SnapshotPageHeader]) throws(DiskError) {
         try file.write(records, at: UInt64(count) * UInt64(Self.recordBytes))
         for header in headers { register(header) }
@@ -75,7 +73,6 @@ final class StagedPages {
         try file.sync()
     }
 
-    /// Forgets all records and gives their space back.
     func clear() throws(DiskError) {
         count = 0
         recordNumbers = []
@@ -83,8 +80,7 @@ final class StagedPages {
         try file.truncate(to: 0)
     }
 
-    /// Copies a staged page and says which entry last changed it; nil if it is no longer what was
-    /// written.
+    /// Copies a staged page to `output` and returns its header; nil if the record is corrupt.
     func read(
         _ page: UInt32, _ buffer: StagedRecords, to output: UnsafeMutableRawPointer
     ) throws(StorageError) -> SnapshotPageHeader? {
@@ -114,13 +110,13 @@ final class StagedPages {
         bytes.append(contentsOf: UnsafeRawBufferPointer(start: page, count: PageLimits.pageBytes))
     }
 
-    /// Covers page, index and hash; the hash covers the rest.
+    /// The CRC of a record's page number, index and hash; the hash in turn covers the page's contents.
     fileprivate static func checksum(_ record: UnsafeRawPointer) -> UInt32 {
         martlet_crc32c(martlet_crc32c(0, record, 4), record + 8, 16)
     }
 }
 
-/// Room for some records read at once; confined to its owner's thread.
+/// A buffer for reading several records at once; confined to its owner's thread.
 final class StagedRecords {
     private let start: UnsafeMutableRawPointer
     private let capacity: Int
@@ -134,7 +130,7 @@ final class StagedRecords {
         start.deallocate()
     }
 
-    /// Reads neighbouring records; false if the file ends before.
+    /// Reads consecutive records; returns false if the file is too short.
     fileprivate func read(
         _ file: any DiskFile, from first: UInt32, count: Int
     ) throws(StorageError) -> Bool {
@@ -147,7 +143,7 @@ final class StagedRecords {
         }
     }
 
-    /// The header of a record if all of the record is whole.
+    /// The header of a record, or nil if the header or the page fails its checksum.
     fileprivate func header(_ position: Int) -> SnapshotPageHeader? {
         let record = start + position * StagedPages.recordBytes
         var reader = ByteReader(record, count: StagedPages.headerBytes)

@@ -1,7 +1,7 @@
-// Defragmenter.swift: repacks the rows of half-empty pages, in small steps.
-// Belongs here: which rows move. Never here: when a pass begins, and its pace (Member/Background).
-// Source: sqlite.org/fileformat2.html, 1.6 (what of a row is on its table's own page). Measured with rows deleted at
-// random: of 256 bytes and two fifths gone, 97 % of the pages were still in use, and 62 % after a pass; ideal are 59 %.
+// Defragmenter.swift: consolidates the rows of half-empty pages, in small steps.
+// Belongs here: which rows move. Never here: scheduling and pacing (Member/Background).
+// Source: sqlite.org/fileformat2.html, 1.6 (how much of a row is stored on its B-tree page). Measured with 256-byte
+// rows, 40% deleted at random: 97% of the pages were still in use, and 62% after a pass; the optimum is 59%.
 
 /// Deletes rows of the key tables and reinserts them unchanged, inside the writer's open transaction; confined to the
 /// replica loop.
@@ -10,19 +10,19 @@
 /// old revisions, so compacting small values may free almost no pages. When rows are reinserted, SQLite fills each page
 /// before it starts the next. Full pages are only read.
 public final class Defragmenter {
-    /// One way through the key tables, of which each step takes a part.
+    /// The progress of one scan over the key tables, which `step` advances.
     public struct Pass {
-        /// Rows that were met so far.
+        /// The number of rows scanned so far.
         public fileprivate(set) var rowCount = 0
         fileprivate var table = 0
-        /// Where it goes on in the table; nil at its beginning.
+        /// The key at which to resume in the current table; nil at its start.
         fileprivate var resumeKey: Value?
 
-        /// A pass that begins.
+        /// Creates a pass that starts at the first table.
         public init() {}
     }
 
-    /// A column as it is stored.
+    /// A column value in its SQLite storage class.
     fileprivate enum Value {
         case integer(Int64)
         case bytes([UInt8])
@@ -31,33 +31,33 @@ public final class Defragmenter {
     }
 
     private struct Table {
-        /// What comes before all keys.
+        /// A value that sorts before all keys.
         let start: Value
-        /// The most bytes that a row may take of a page and have nothing elsewhere.
+        /// The maximum size of a row that needs no overflow pages.
         let inlineRowBytesMax: Int
-        /// Whether `sizes` has to read the other pages of a long row, too.
+        /// Whether `sizes` also reads the overflow pages of long rows.
         let readsLongRows: Bool
         let columnCount: Int32
-        /// From a key on: each key, and what its row takes with all that SQLite adds.
+        /// Selects the key and estimated stored size of each row, starting at a given key.
         ///
-        /// Behind a long key the numbers may be on another page: they are not looked at there.
+        /// For long keys it estimates the integer columns without reading them, as they may be on an overflow page.
         let sizes: Statement
         let select: Statement
         let delete: Statement
         let insert: Statement
     }
 
-    /// Pages that are neighbours in a table.
+    /// A sequence of pages that are adjacent in key order.
     private struct Run {
-        /// The rows that may move.
+        /// The keys of the rows that can be moved.
         var keys: [Value] = []
-        /// The first key behind them; nil at the end of the table.
+        /// The first key after the run; nil at the end of the table.
         var next: Value?
         var rowCount = 0
         var pageCount = 0
-        /// All pages that were come to.
+        /// The number of pages accessed, including interior and overflow pages.
         var visitCount = 0
-        /// Pages that the rows would fill one after the other.
+        /// The number of pages that the rows would need if stored densely.
         private var neededCount = 0
         private var filledBytes = 0
 
@@ -69,32 +69,30 @@ public final class Defragmenter {
             filledBytes = rowBytes
         }
 
-        /// Whether enough pages would become free.
+        /// Whether moving the rows would free enough pages.
         var isSparse: Bool {
             neededCount < pageCount
                 && (pageCount - neededCount) * Defragmenter.minGainDivisor >= pageCount
         }
     }
 
-    /// Rows are moved where that frees one in so many pages: each byte freed costs some two to six of log.
+    /// Rows are moved only if that frees at least one page in this many; each freed byte costs 2 to 6 bytes of log.
     public static let minGainDivisor = 8
-    /// Pages that are looked at, and packed, together.
     private static let pagesPerRun = 16
-    /// What rows can take of a page.
+    /// The bytes of a page that are available for rows.
     private static let pageBytes = PageLimits.pageBytes - 8
-    /// What is at least on the table's page of a row that is continued elsewhere, and what each further page has of it.
+    /// The minimum bytes that a row with overflow pages keeps on its B-tree page.
     private static let longRowBytesMin = 489
     private static let overflowPageBytes = PageLimits.pageBytes - 4
-    /// By so much the size of a row may be wrong.
+    /// The possible error of a row size estimate, in bytes.
     private static let sizeTolerance = 32
-    /// Rows that are read in the time of a change, and changes that take as long as writing down a page.
+    /// Cost ratios: one key change takes as long as reading 4 rows, and writing one page as long as 16 key changes.
     private static let rowsPerChange = 4
     private static let changesPerPage = 16
 
     private let connection: Connection
     private let tables: [Table]
 
-    /// The statements on a connection.
     init(connection: Connection) {
         self.connection = connection
         let changes = Table(
@@ -131,11 +129,11 @@ public final class Defragmenter {
         tables = [changes, keys, bases]
     }
 
-    /// Goes on with a pass that has not ended; returns whether there is more of it.
+    /// Advances an unfinished pass; returns whether work remains.
     ///
     /// - Parameters:
-    ///   - limit: the step takes about as long as so many changes of keys, and up to 16 pages more.
-    ///   - pageLoadsMax: pages to read from the database file, and as many more.
+    ///   - limit: the time budget, in key changes; the step may exceed it by one run of 16 pages.
+    ///   - pageLoadsMax: the budget of page reads from the database file; the step may use up to twice as many.
     public func step(
         _ pass: inout Pass, limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
     ) throws(StorageError) -> Bool {
@@ -187,17 +185,17 @@ public final class Defragmenter {
                     break
                 }
                 run.visitCount += visits
-                // To the first row there are several.
+                // Count one page however many were visited, because the seek to the first row visits several.
                 if fitsOnPage || !table.readsLongRows { run.pageCount += 1 }
             }
             run.add(rowBytes: Self.bytesOnPage(rowBytes, inlineRowMax: table.inlineRowBytesMax))
-            // To write the other pages of a long row anew would cost more than it frees.
+            // Rewriting a long row's overflow pages would cost more than it frees.
             if fitsOnPage { run.keys.append(key) }
         }
         return run
     }
 
-    /// How much of a row is on its table's own page.
+    /// The bytes of a row that are stored on its B-tree page rather than on overflow pages.
     private static func bytesOnPage(_ rowBytes: Int, inlineRowMax: Int) -> Int {
         guard rowBytes > longRowBytesMin else { return rowBytes }
         let rest = (rowBytes - longRowBytesMin) % overflowPageBytes
@@ -205,10 +203,10 @@ public final class Defragmenter {
         return bytes > inlineRowMax + sizeTolerance ? longRowBytesMin : bytes
     }
 
-    /// Takes out what a page and a quarter of it have, puts that in again, and so on.
+    /// Deletes and reinserts the run's rows, 1.25 pages' worth at a time; returns the number of rows moved.
     ///
-    /// With less at a time SQLite does not merge pages, with more it fills them less. Where keys have leases each row
-    /// may need a page of their index, too: so it goes on only while it may, and says how many rows it has moved.
+    /// With smaller groups SQLite does not merge pages, and with larger groups it fills them less. Each key with a
+    /// lease may also load a page of the lease index, so `mayContinue` is checked after each group.
     private func move(
         _ run: Run, in table: Table, while mayContinue: () -> Bool
     ) throws(StorageError) -> Int {

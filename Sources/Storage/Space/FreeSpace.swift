@@ -5,14 +5,14 @@
 public struct FreeSpace {
     private let connection: Connection
 
-    /// Pages that are moved between two looks at what has been read.
+    /// The number of pages reclaimed between two checks of the page read budget.
     private static let pagesPerCheck = 8
 
     init(connection: Connection) {
         self.connection = connection
     }
 
-    /// All pages of the database file.
+    /// The total number of pages in the database.
     public func pages() throws(StorageError) -> Int64 {
         try connection.integer("PRAGMA page_count") ?? 0
     }
@@ -22,7 +22,7 @@ public struct FreeSpace {
         try connection.integer("PRAGMA freelist_count") ?? 0
     }
 
-    /// Moves up to `pages` free pages to the end of the file and truncates it; fewer if much has to be read.
+    /// Removes up to `pages` free pages and truncates the database; stops early if it exceeds the page read budget.
     public func reclaim(pages: Int) throws(StorageError) {
         let loads = connection.pageLoads
         var remaining = pages

@@ -1,20 +1,19 @@
 // Freelist.swift: SQLite's list of free pages, and the order in which a vacuum needs them.
 // Belongs here: trunk pages, and choosing the pages. Never here: reading and writing pages (PageStore+Freelist.swift).
 // Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head,
-// for that page or for a free one to move it to. With the right pages at the head, each search ends at once.
+// for that page or for a free page to move it to. With the right pages at the head, each search ends immediately.
 
-/// The free pages of a database.
 struct Freelist {
-    /// A free page that lists others.
+    /// A freelist trunk page, which lists other free pages (its leaves).
     struct Trunk: Equatable {
         var page: UInt32
         var leaves: [UInt32]
     }
 
-    /// Leaves of a new trunk; SQLite allows 1,016.
+    /// The maximum number of leaves in a new trunk; SQLite allows 1,016.
     private static let leavesMax = 1000
 
-    /// From the head on.
+    /// The trunks in list order, head first.
     private(set) var trunks: [Trunk] = []
     private let pageCount: UInt32
     private var isFree: [Bool]
@@ -25,7 +24,7 @@ struct Freelist {
         isFree = Array(repeating: false, count: Int(pageCount) + 1)
     }
 
-    /// Adds the next trunk; returns the one after it, 0 at the end.
+    /// Parses and appends a trunk page; returns the page number of the next trunk, or 0 at the end.
     mutating func add(_ page: UInt32, bytes: UnsafeRawPointer) throws(StorageError) -> UInt32 {
         func word(_ index: Int) -> UInt32 {
             UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: 4 * index, as: UInt32.self))
@@ -47,7 +46,7 @@ struct Freelist {
     private static let malformed = StorageError.corrupt(
         file: "db", offset: 0, reason: "its list of free pages is malformed")
 
-    /// The same free pages, with those at the head that dropping the last `count` pages takes, in that order.
+    /// Reorders the list so that it starts with the pages that truncating `count` pages consumes, in order of use.
     func ordered(count: Int) -> [Trunk] {
         let first = consumed(count: count)
         var isTaken = [Bool](repeating: false, count: isFree.count)
@@ -57,7 +56,7 @@ struct Freelist {
             return Trunk(page: first[end], leaves: Array(first[start..<end]))
         }
         for var trunk in trunks {
-            // The last leaf fills each gap, so that few bytes of the page change.
+            // Fill each gap with the last leaf, so that few bytes of the trunk page change.
             for index in trunk.leaves.indices.reversed() where isTaken[Int(trunk.leaves[index])] {
                 trunk.leaves.swapAt(index, trunk.leaves.count - 1)
                 trunk.leaves.removeLast()
@@ -71,7 +70,8 @@ struct Freelist {
         return result
     }
 
-    /// For each page from the end: itself if it is free, or else the lowest free page, to which it moves.
+    /// The free pages that truncation consumes: each last page if it is free, or else the lowest free page as its
+    /// target.
     private func consumed(count: Int) -> [UInt32] {
         var pages: [UInt32] = []
         var (low, high) = (UInt32(2), pageCount)

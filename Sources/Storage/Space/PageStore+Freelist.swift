@@ -1,4 +1,4 @@
-// PageStore+Freelist.swift: reorders SQLite's list of free pages beneath the writer's connection.
+// PageStore+Freelist.swift: reorders SQLite's freelist directly in the page store, bypassing SQLite.
 // Belongs here: reading and writing those pages. Never here: the order (Freelist.swift), when it is needed (Member).
 
 internal import CSQLite
@@ -6,10 +6,10 @@ internal import CSQLite
 extension PageStore {
     /// Orders the freelist so that reclaiming the next `count` pages needs no search.
     ///
-    /// Writer, between COMMIT and `encode`: the changes join the batch. Nothing that SQL can see changes.
+    /// Call on the writer thread between COMMIT and `encode`. The changes join the batch, and are invisible to SQL.
     ///
-    /// - Parameter writer: its cache is emptied, so that it reads the new list.
-    /// - Throws: as `encode`, and `busy` if a statement of the writer is under way.
+    /// - Parameter writer: the writer connection, whose cache is emptied so that it reads the new list.
+    /// - Throws: the errors of `encode`, and `busy` if the writer has an active statement.
     public func orderFreelist(count: Int, beneath writer: Connection) throws(StorageError) {
         try writer.emptyCache()
         readers.enter(readers.writer)
@@ -35,7 +35,7 @@ extension PageStore {
 
     private func store(_ words: [UInt32], at offset: Int, of page: UInt32) throws(StorageError) {
         var content = [UInt8](repeating: 0, count: PageLimits.pageBytes)
-        // SQLite does not write a page that this batch has added and freed again.
+        // A page that this batch added and freed again was never written by SQLite, so new pages start from zeros.
         if page <= batches.tip.pageCount {
             content = Array(
                 UnsafeRawBufferPointer(
@@ -52,12 +52,12 @@ extension PageStore {
 }
 
 extension Connection {
-    /// Makes SQLite forget every page that it has cached.
+    /// Evicts every page from SQLite's cache; throws `busy` if some are still in use.
     fileprivate func emptyCache() throws(StorageError) {
         sqlite3_db_release_memory(handle)
         var (bytes, highest): (Int32, Int32) = (0, 0)
         let code = sqlite3_db_status(handle, SQLITE_DBSTATUS_CACHE_USED, &bytes, &highest, 0)
-        // Without any page, SQLite reports one scratch buffer and the pager itself.
+        // Even with an empty cache, SQLite reports the memory of one scratch buffer and of the pager itself.
         guard code == SQLITE_OK, bytes < 2 * PageLimits.pageBytes else {
             throw .busy(what: "SQLite keeps \(bytes) bytes of cached pages")
         }

@@ -1,7 +1,7 @@
-// Base64.swift: bytes as text and back.
+// Base64.swift: base64 encoding and decoding.
 // Belongs here: the two alphabets of RFC 4648. Never here: what the bytes mean.
-// Source: protobuf's JSON mapping: the standard alphabet with padding is written; either alphabet,
-// with or without padding, is read; line ends are passed over, as Go's decoder does.
+// Source: protobuf's JSON mapping. Encoding uses the standard alphabet with padding. Decoding accepts either alphabet,
+// with or without padding, and skips line breaks, as Go's decoder does.
 
 package enum Base64 {
     private static let alphabet = Array(
@@ -15,7 +15,6 @@ package enum Base64 {
         return values
     }()
 
-    /// Appends the text of `bytes`.
     package static func encode(_ bytes: UnsafeRawBufferPointer, into text: inout [UInt8]) {
         let size = (bytes.count + 2) / 3 * 4
         text.append(addingCapacity: size) { (span: inout OutputSpan<UInt8>) in
@@ -36,7 +35,7 @@ package enum Base64 {
         }
     }
 
-    /// The bytes of a text; nil if it is not base64.
+    /// Returns nil if `text` is not valid base64.
     package static func decode(_ text: [UInt8]) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count / 4 * 3 + 3)
@@ -59,7 +58,7 @@ package enum Base64 {
             bytes.append(UInt8(truncatingIfNeeded: group))
             (group, count) = (0, 0)
         }
-        // One character alone is no byte; padding, where there is any, fills the last group.
+        // A single trailing character cannot encode a byte. Padding, if present, must complete the last group.
         guard count != 1, padding == 0 || count >= 2 && padding + count == 4 else { return nil }
         if count >= 2 { bytes.append(UInt8(truncatingIfNeeded: group >> (count == 2 ? 4 : 10))) }
         if count == 3 { bytes.append(UInt8(truncatingIfNeeded: group >> 2)) }

@@ -1,31 +1,30 @@
-// GatewayRoutes.swift: which path of the JSON gateway is which method.
+// GatewayRoutes.swift: maps the JSON gateway's paths to gRPC methods.
 // Belongs here: paths, and the messages of a method. Never here: what a method does.
 // Source: the HTTP options in etcd's rpc.proto, v3lock.proto and v3election.proto; /v3beta/ is read as /v3/.
 
-/// One method as the gateway serves it.
+/// A gRPC method that the JSON gateway serves.
 package struct GatewayRoute: Sendable {
     /// The `:path` of the same method in gRPC.
     package let path: String
-    /// The request, by its place in the table of messages.
+    /// The index of the request type in `DescriptorTable.messages`.
     package let request: Int
-    /// The response.
+    /// The index of the response type in `DescriptorTable.messages`.
     package let response: Int
 }
 
 package enum GatewayRoutes {
-    /// Whether a path belongs to the gateway, known or not.
+    /// Whether a path has one of the gateway's prefixes, even if no route matches it.
     package static func owns(_ path: String) -> Bool {
         path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/")
     }
 
-    /// The method of a path.
     package static func route(_ path: String) -> GatewayRoute? {
         guard owns(path) else { return nil }
         let name = path.hasPrefix("/v3/") ? path.dropFirst(4) : path.dropFirst(8)
         return all[String(name)]
     }
 
-    /// By the path after `/v3/`.
+    /// All routes, keyed by the path after `/v3/`.
     package static let all: [String: GatewayRoute] = {
         var routes: [String: GatewayRoute] = [:]
         let table = DescriptorTable.etcd
@@ -42,7 +41,7 @@ package enum GatewayRoutes {
         return routes
     }()
 
-    /// The path after `/v3/`, the method (of etcdserverpb if no package is named), its messages.
+    /// One route per line: path after `/v3/`, method (default package etcdserverpb), request type, response type.
     private static let lines = """
         kv/range KV/Range RangeRequest RangeResponse
         kv/put KV/Put PutRequest PutResponse

@@ -1,13 +1,13 @@
 // JSON.swift: builds a JSON text from values.
 // Belongs here: the syntax. Never here: the fields of any document.
 
-/// A JSON text that is built from its parts.
+/// A serialized JSON value.
 package struct JSON {
     package let text: String
 
     package static let null = JSON(literal: "null")
 
-    /// Takes a text that is valid JSON already.
+    /// Wraps a string that is already valid JSON.
     package init(literal: String) { text = literal }
 
     package init(_ value: String?) { text = value.map(JSONText.quoted) ?? "null" }

@@ -1,24 +1,23 @@
-// JSONError.swift: what can be wrong with a body that claims to be a message in JSON.
-// Belongs here: the cases and their texts. Never here: HTTP statuses (Server/Gateway).
-// The texts are for people: clients compare only those of the services.
+// JSONError.swift: errors from parsing a JSON body.
+// Belongs here: the cases and their descriptions. Never here: HTTP statuses (Server/Gateway).
+// The descriptions need not match etcd's: clients compare only the error strings of the services.
 
-/// Why a body is no message; `offset` is the place in the body, in bytes.
+/// A JSON parse error; `offset` is the byte offset in the body.
 package enum JSONError: Error, Equatable, Sendable {
-    /// The body ends too early.
     case truncated
-    /// Another byte was expected here.
+    /// A syntax error.
     case unexpected(offset: Int, expected: String)
-    /// Objects and lists are nested deeper than `JSONLimits.depthMax`.
+    /// Objects and arrays are nested deeper than `JSONLimits.depthMax`.
     case tooDeep(offset: Int)
-    /// A text is not UTF-8, or has half of a surrogate pair.
+    /// A string is not UTF-8, or has an unpaired surrogate.
     case badText(offset: Int)
-    /// A known field came with a value of another type, or out of its range.
+    /// A known field has a value of the wrong type or out of range.
     case badValue(offset: Int, type: String, field: String)
-    /// A field came twice, perhaps under both of its names.
+    /// A field appears twice, possibly once under each of its two names.
     case duplicate(offset: Int, field: String)
-    /// The message has two fields of which only one can be set.
+    /// Two fields of the same oneof are set.
     case oneofSetTwice(offset: Int, field: String)
-    /// Something follows the message.
+    /// Extra data follows the message.
     case trailing(offset: Int)
     /// The message holds more than `WireLimits.repeatedMessagesMax` messages.
     case tooManyItems

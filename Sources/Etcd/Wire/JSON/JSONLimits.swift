@@ -1,13 +1,13 @@
-// JSONLimits.swift: the bounds of reading and writing messages as JSON.
-// Belongs here: numbers with their reason. Never here: the size of a body (Transport).
+// JSONLimits.swift: limits for reading and writing messages as JSON.
+// Belongs here: limits and their reasons. Never here: the size of a body (Transport).
 
 /// Bounds that keep a hostile body from costing more than a small multiple of its size.
 package enum JSONLimits {
-    /// Objects and lists inside one another, also in what is passed over.
+    /// The maximum nesting of objects and arrays, including skipped values.
     ///
-    /// The deepest request has an object and a list for each open message.
+    /// The deepest valid request needs one object and one array per level of messages.
     package static let depthMax = 2 * WireLimits.messageDepthMax + 8
 
-    /// Digits and signs of one number: the longest that means a 64-bit integer is far shorter.
+    /// The maximum length of a number literal; any 64-bit integer needs far less.
     package static let numberBytesMax = 64
 }

@@ -1,16 +1,16 @@
-// JSONNumber.swift: a JSON number, read as the integer it must be.
-// Belongs here: the grammar, and fractions and exponents that leave a whole number.
-// Source: RFC 8259 section 6; protobuf's JSON mapping: 1.0 and 1e1 are integers, 1.5 is none.
+// JSONNumber.swift: parses a JSON number as an integer.
+// Belongs here: the grammar, including fractions and exponents whose result is an integer.
+// Source: RFC 8259 section 6; protobuf's JSON mapping: 1.0 and 1e1 are integers, 1.5 is not.
 
-/// A number by its parts.
+/// A JSON number, split into sign, digits and exponent.
 package struct JSONNumber {
     private let isNegative: Bool
-    /// The digits without point, leading and trailing zeros.
+    /// The significant digits, without the decimal point and without leading or trailing zeros.
     private let digits: [UInt8]
     /// The power of ten that the digits are multiplied by.
     private let exponent: Int
 
-    /// Nil if the bytes are no number.
+    /// Returns nil if `text` is not a valid JSON number.
     package init?(_ text: ArraySlice<UInt8>) {
         guard text.count <= JSONLimits.numberBytesMax else { return nil }
         var rest = text
@@ -36,7 +36,7 @@ package struct JSONNumber {
             let exponentDigits = rest.prefix { Self.isDigit($0) }
             guard !exponentDigits.isEmpty else { return nil }
             rest = rest.dropFirst(exponentDigits.count)
-            // Nothing beyond fits anyway.
+            // Clamp to avoid overflow; with an exponent this large, no nonzero value is a 64-bit integer.
             for digit in exponentDigits { power = min(power * 10 + Int(digit - UInt8(ascii: "0")), 10_000) }
             if isNegativeExponent { power = -power }
         }
@@ -51,7 +51,7 @@ package struct JSONNumber {
         exponent = digits.isEmpty ? 0 : scale
     }
 
-    /// The number as a 64-bit integer; nil if it is none or does not fit.
+    /// Nil if the number is not an integer or is out of range.
     package var int64: Int64? {
         guard let magnitude else { return nil }
         if isNegative {
@@ -61,7 +61,7 @@ package struct JSONNumber {
         return Int64(exactly: magnitude)
     }
 
-    /// The number as an unsigned 64-bit integer; nil if it is none or does not fit.
+    /// Nil if the number is not an integer or is out of range.
     package var uint64: UInt64? {
         guard let magnitude, !isNegative || magnitude == 0 else { return nil }
         return magnitude

@@ -1,8 +1,8 @@
-// JSONReader+Objects.swift: objects member by member, for whoever knows their names.
-// Belongs here: walking through them. Never here: the grammar (JSONReader.swift), messages (MessageFromJSON.swift).
+// JSONReader+Objects.swift: reads JSON objects member by member.
+// Belongs here: iteration. Never here: the grammar (JSONReader.swift), messages (MessageFromJSON.swift).
 
 extension JSONReader {
-    /// Passes each member of an object to `body`, which has to read its value.
+    /// Calls `body` with the name of each member of an object; `body` must consume the member's value.
     package mutating func forEachMember(
         _ body: (String, inout JSONReader) throws(JSONError) -> Void
     ) throws(JSONError) {
@@ -16,12 +16,11 @@ extension JSONReader {
         }
     }
 
-    /// A text; nil for null.
     package mutating func textOrNull() throws(JSONError) -> String? {
         take(word: "null") ? nil : try text()
     }
 
-    /// A list of texts; nil for null.
+    /// Reads an array of strings; returns nil for `null`.
     package mutating func textsOrNull() throws(JSONError) -> [String]? {
         guard !take(word: "null") else { return nil }
         try open("[")

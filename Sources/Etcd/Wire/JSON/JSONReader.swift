@@ -1,7 +1,7 @@
 // JSONReader.swift: reads JSON from the bytes of a body, token by token.
 // Belongs here: the grammar and its bounds. Never here: messages (MessageFromJSON.swift).
 // Source: RFC 8259. Strict: no comments, no trailing commas, no leading zeros, only UTF-8.
-// Invariants: offset <= bytes.count; it never goes back.
+// Invariants: offset <= bytes.count, and offset never decreases.
 
 package struct JSONReader {
     package let bytes: [UInt8]
@@ -22,17 +22,16 @@ package struct JSONReader {
         }
     }
 
-    /// The first byte of the next token.
+    /// Skips white space and returns the first byte of the next token without consuming it.
     package mutating func peek() throws(JSONError) -> UInt8 {
         skipSpace()
         guard offset < bytes.count else { throw .truncated }
         return bytes[offset]
     }
 
-    /// The byte that comes next, if there is one.
     package var nextByte: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
-    /// Takes one byte of punctuation.
+    /// Consumes the given punctuation character, or throws.
     package mutating func expect(_ byte: Character) throws(JSONError) {
         let found = try peek()
         guard found == byte.asciiValue else {
@@ -41,25 +40,23 @@ package struct JSONReader {
         offset += 1
     }
 
-    /// Takes one byte of punctuation if it comes next.
+    /// Consumes the given punctuation character if it comes next.
     package mutating func take(_ byte: Character) throws(JSONError) -> Bool {
         guard try peek() == byte.asciiValue else { return false }
         offset += 1
         return true
     }
 
-    /// Enters an object or a list.
+    /// Enters an object or array.
     package mutating func open(_ byte: Character) throws(JSONError) {
         try expect(byte)
         depth += 1
         guard depth <= JSONLimits.depthMax else { throw .tooDeep(offset: offset - 1) }
     }
 
-    /// Leaves an object or a list.
     package mutating func close() { depth -= 1 }
 
-    /// Whether another member follows, after the first with its comma; else the closing byte is
-    /// taken.
+    /// Returns whether another element follows, and consumes the comma before it or else the closing bracket.
     package mutating func hasNext(_ closing: Character, isFirst: Bool) throws(JSONError) -> Bool {
         if try take(closing) {
             close()
@@ -70,7 +67,7 @@ package struct JSONReader {
         return true
     }
 
-    /// Takes a word if it comes next.
+    /// Consumes a literal such as `null` if it comes next.
     package mutating func take(word: StaticString) -> Bool {
         skipSpace()
         let count = word.utf8CodeUnitCount
@@ -84,7 +81,7 @@ package struct JSONReader {
 
     // MARK: values
 
-    /// A text, its escapes resolved.
+    /// Reads a string and resolves its escapes.
     package mutating func text() throws(JSONError) -> String {
         let start = offset
         let raw = try rawText()
@@ -94,7 +91,7 @@ package struct JSONReader {
         return text
     }
 
-    /// The bytes of a text, its escapes resolved, not yet known to be UTF-8.
+    /// Reads a string and resolves its escapes, without validating UTF-8.
     package mutating func rawText() throws(JSONError) -> [UInt8] {
         try expect("\"")
         let start = offset
@@ -181,7 +178,7 @@ package struct JSONReader {
         return number
     }
 
-    /// The bytes of a number, whose grammar is checked.
+    /// Reads a number, validates its grammar and returns its literal.
     package mutating func number() throws(JSONError) -> ArraySlice<UInt8> {
         _ = try peek()
         let start = offset
@@ -201,9 +198,7 @@ package struct JSONReader {
         return slice
     }
 
-    /// Passes over one value of any kind.
-    ///
-    /// The kinds of what is open are kept as a list, not on the stack: depth costs a byte each.
+    /// Skips one value of any kind, without recursion: each level of nesting costs one byte.
     package mutating func skipValue() throws(JSONError) {
         var isObject: [Bool] = []
         repeat {
@@ -226,7 +221,7 @@ package struct JSONReader {
                 if take(word: "true") || take(word: "false") || take(word: "null") { break }
                 _ = try number()
             }
-            // A value is complete: so may be what holds it.
+            // A value has ended, so close each enclosing container that ends here too.
             while let inner = isObject.last {
                 guard try hasNext(inner ? "}" : "]", isFirst: false) else {
                     isObject.removeLast()

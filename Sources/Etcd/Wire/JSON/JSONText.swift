@@ -1,16 +1,15 @@
-// JSONText.swift: a text as JSON shows it.
+// JSONText.swift: writes JSON string literals.
 // Belongs here: quotes and escapes. Never here: reading (JSONReader.swift).
 // Source: RFC 8259 section 7.
 
 package enum JSONText {
-    /// A text with its quotes.
     package static func quoted(_ text: String) -> String {
         var bytes: [UInt8] = []
         append(text, to: &bytes)
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Appends a text with its quotes.
+    /// Appends `text` as a quoted and escaped JSON string.
     package static func append(_ text: String, to bytes: inout [UInt8]) {
         bytes.append(UInt8(ascii: "\""))
         for byte in text.utf8 {

@@ -1,17 +1,16 @@
-// JSONValue.swift: a small JSON text as a value, for answers of other servers.
-// Belongs here: looking into it. Never here: the grammar (JSONReader.swift), messages of etcd (MessageFromJSON.swift).
+// JSONValue.swift: a tree of JSON values, for small responses from other servers.
+// Belongs here: accessors. Never here: the grammar (JSONReader.swift), etcd's messages (MessageFromJSON.swift).
 
-/// What a JSON text holds.
 package enum JSONValue: Equatable, Sendable {
     case object([String: JSONValue])
     case list([JSONValue])
     case text(String)
-    /// As it was written.
+    /// The unparsed literal.
     case number(String)
     case boolean(Bool)
     case null
 
-    /// Reads a whole text; depth is bounded by the reader.
+    /// Parses a whole document; `JSONReader` limits the recursion depth.
     package init(_ bytes: [UInt8]) throws(JSONError) {
         var reader = JSONReader(bytes)
         self = try Self.read(&reader)
@@ -45,22 +44,20 @@ package enum JSONValue: Equatable, Sendable {
         }
     }
 
-    /// A member of an object; nil if there is none of that name, or this is none.
+    /// Nil if this value is not an object or has no such member.
     package subscript(name: String) -> JSONValue? {
         if case .object(let members) = self { members[name] } else { nil }
     }
 
-    /// The text that this is.
     package var text: String? {
         if case .text(let text) = self { text } else { nil }
     }
 
-    /// The elements of a list; none of anything else.
+    /// Empty if this value is not an array.
     package var elements: [JSONValue] {
         if case .list(let list) = self { list } else { [] }
     }
 
-    /// The whole number that this is.
     package var integer: Int64? {
         if case .number(let text) = self { Int64(text) } else { nil }
     }

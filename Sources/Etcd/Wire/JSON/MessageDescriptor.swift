@@ -1,16 +1,13 @@
-// MessageDescriptor.swift: what a message consists of, for code that knows no message by itself.
-// Belongs here: fields, enums, and reading them from a table of text. Never here: the table
-// (MessageTable.swift).
+// MessageDescriptor.swift: runtime descriptions of protobuf messages, for generic code.
+// Belongs here: descriptors, and parsing them from a table. Never here: the table (MessageTable.swift).
 
-/// What a field holds.
 package enum FieldType: Equatable, Sendable {
     case int32, int64, uint32, uint64, bool, bytes, string
-    /// A number with a name, by the place in `DescriptorTable.enums`.
+    /// The payload is an index into `DescriptorTable.enums`.
     case enumeration(Int)
-    /// A message, by the place in `DescriptorTable.messages`.
+    /// The payload is an index into `DescriptorTable.messages`.
     case message(Int)
 
-    /// How the wire carries a value of this type.
     package var wireType: WireType {
         switch self {
         case .int32, .int64, .uint32, .uint64, .bool, .enumeration: .varint
@@ -18,7 +15,7 @@ package enum FieldType: Equatable, Sendable {
         }
     }
 
-    /// The type as protobuf calls it.
+    /// The type's name in protobuf.
     package var name: String {
         switch self {
         case .int32: "int32"
@@ -34,18 +31,17 @@ package enum FieldType: Equatable, Sendable {
     }
 }
 
-/// One field of a message.
 package struct FieldDescriptor: Equatable, Sendable {
     package let name: String
     package let number: Int
     package let type: FieldType
     package let isRepeated: Bool
-    /// The choice it belongs to, of which at most one field is set.
+    /// The name of the oneof that contains this field, if any.
     package let oneof: String?
-    /// How an object's member with this name begins.
+    /// The precomputed JSON prefix `"name":`.
     package let label: [UInt8]
 
-    /// The other name that is understood: without underscores, what follows one in upper case.
+    /// The lowerCamelCase name, which is also accepted on input.
     package var camelName: String {
         var parts = name.split(separator: "_").map(String.init)
         for index in parts.indices.dropFirst() {
@@ -55,23 +51,20 @@ package struct FieldDescriptor: Equatable, Sendable {
     }
 }
 
-/// One message.
 package struct MessageDescriptor: Sendable {
     package let name: String
-    /// By ascending number.
+    /// Sorted by field number.
     package let fields: [FieldDescriptor]
-    /// The place of a field under either of its names.
+    /// Maps both the proto name and the camelCase name to an index into `fields`.
     package let fieldIndexes: [String: Int]
 
-    /// The place of a field.
     package func fieldIndex(number: UInt32) -> Int? {
         fields.firstIndex { $0.number == Int(number) }
     }
 }
 
-/// One enum.
 package struct EnumDescriptor: Sendable {
-    /// The names of its numbers from 0 on.
+    /// The case names, indexed by numeric value.
     package let names: [String]
 }
 
@@ -81,11 +74,10 @@ package struct DescriptorTable: Sendable {
     package let enums: [EnumDescriptor]
     private let messageIndexes: [String: Int]
 
-    /// Reads a table.
+    /// Parses a table; traps on malformed input, because the table is part of the program.
     ///
-    /// A line is a message: its name and its fields as `name=number:type`. `*type` is repeated,
-    /// `choice|name=...` belongs to a oneof. A line with `:` after the name is an enum with its
-    /// names from 0 on. What does not have this form traps: the table is part of the program.
+    /// Each line is a message: its name, then its fields as `name=number:type`. `*type` is repeated, and
+    /// `choice|name=...` belongs to a oneof. A line with `:` after the name is an enum, whose cases count from 0.
     package init(_ text: String) {
         let lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
         let enumLines = lines.filter { $0[0].hasSuffix(":") }
@@ -110,7 +102,7 @@ package struct DescriptorTable: Sendable {
         }
     }
 
-    /// A message by its name.
+    /// Returns the index of the named message in `messages`.
     package func message(_ name: String) -> Int {
         guard let index = messageIndexes[name] else { preconditionFailure("no message \(name)") }
         return index

@@ -1,10 +1,8 @@
-// MessageFromJSON.swift: the wire form of a message that came as JSON.
-// Belongs here: protobuf's JSON mapping, reading. Never here: the grammar (JSONReader.swift), which
-// message is read (Server/Gateway).
-// Source: protobuf's JSON mapping. Fields that are not known are passed over, and so are names that an enum does not
-// have: as in etcd such a field is as if it had not been set.
+// MessageFromJSON.swift: converts JSON to the protobuf wire format.
+// Belongs here: the JSON mapping. Never here: the grammar (JSONReader.swift), choosing the type (Server/Gateway).
+// Source: protobuf's JSON mapping. As in etcd, unknown fields and unknown enum names are ignored.
 
-/// Reads messages of one body, one after the other.
+/// Converts the JSON messages in one body, in order.
 package struct MessageFromJSON {
     private let table: DescriptorTable
     private var reader: JSONReader
@@ -16,7 +14,7 @@ package struct MessageFromJSON {
         reader = JSONReader(body)
     }
 
-    /// Reads the only message of the body; an empty body is the empty message.
+    /// Converts a body that holds a single message; an empty body yields the empty message.
     package static func single(_ body: [UInt8], _ message: Int) throws(JSONError) -> [UInt8] {
         var source = MessageFromJSON(body)
         guard let bytes = try source.next(message) else { return [] }
@@ -24,7 +22,7 @@ package struct MessageFromJSON {
         return bytes
     }
 
-    /// The next message; nil at the end of the body.
+    /// Converts the next message; returns nil at the end of the body.
     package mutating func next(_ message: Int) throws(JSONError) -> [UInt8]? {
         guard !reader.isAtEnd else { return nil }
         itemsLeft = WireLimits.repeatedMessagesMax
@@ -82,7 +80,7 @@ package struct MessageFromJSON {
     private mutating func value(_ field: FieldDescriptor, depth: Int) throws(JSONError) {
         _ = try reader.peek()
         let start = reader.offset
-        // A field that has presence, or is one of many, is written even when it is 0 or empty.
+        // Elements of repeated fields and members of a oneof are written even when they are 0 or empty.
         let keepsDefault = field.isRepeated || field.oneof != nil
         switch field.type {
         case .message(let index):
@@ -125,9 +123,7 @@ package struct MessageFromJSON {
         return try reader.rawText()
     }
 
-    /// A number, as such or as text.
-    ///
-    /// - Returns: nil if it is none of these.
+    /// Reads a bare or quoted integer; returns nil if it is invalid or out of range for the field.
     private mutating func number(_ field: FieldDescriptor) throws(JSONError) -> UInt64? {
         let digits: ArraySlice<UInt8>
         if try reader.peek() == UInt8(ascii: "\"") {
@@ -144,7 +140,7 @@ package struct MessageFromJSON {
         case .uint64: return number.uint64
         case .uint32: return number.uint64.flatMap { UInt32(exactly: $0) }.map { UInt64($0) }
         default:
-            // Negative ones are sign-extended, as protobuf asks.
+            // Protobuf requires negative int32 values to be sign-extended.
             return number.int64.flatMap { Int32(exactly: $0) }
                 .map { UInt64(bitPattern: Int64($0)) }
         }

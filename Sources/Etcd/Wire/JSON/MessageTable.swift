@@ -1,7 +1,6 @@
 // MessageTable.swift: every message of etcd's services, for the JSON gateway.
 // Belongs here: names, numbers and types. Never here: what a field means (the services).
-// Source: rpc.proto, kv.proto, auth.proto, v3lock.proto and v3election.proto of etcd 3.4 to 3.7. A message that
-// has no fields stands alone on its line.
+// Source: rpc.proto, kv.proto, auth.proto, v3lock.proto and v3election.proto of etcd 3.4 to 3.7.
 
 extension DescriptorTable {
     /// The messages of KV, Watch, Lease, Cluster, Maintenance, Auth, Lock and Election.

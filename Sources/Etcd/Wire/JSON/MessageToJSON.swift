@@ -1,17 +1,15 @@
-// MessageToJSON.swift: a message in wire form, written as JSON.
-// Belongs here: protobuf's JSON mapping, writing. Never here: what goes around a message (Server/Gateway).
+// MessageToJSON.swift: converts the protobuf wire format to JSON.
+// Belongs here: protobuf's JSON mapping. Never here: the envelope around a message (Server/Gateway).
 // Source: protobuf's JSON mapping with etcd's options: proto names, no fields that are 0 or empty.
-// A message may come in pieces: a long list is written as it is read, and is never whole in memory.
+// Input may arrive in chunks, so a long list is converted as it is read and is never held in memory as a whole.
 
-/// Writes one message, from its bytes in order.
-///
-/// Fields must come as every writer of this server sends them: those of one number together.
+/// Converts one message incrementally; the elements of a repeated field must be adjacent, as Martlet writes them.
 package struct MessageToJSON {
     private let table: DescriptorTable
     private let message: MessageDescriptor
     private var object: OpenObject
     private var hasBegun = false
-    /// Bytes of a field that is not complete.
+    /// The bytes received so far of an incomplete field.
     private var pending: [UInt8] = []
 
     package init(_ message: Int, table: DescriptorTable = .etcd) {
@@ -20,7 +18,7 @@ package struct MessageToJSON {
         object = OpenObject(fieldCount: self.message.fields.count)
     }
 
-    /// Writes a whole message.
+    /// Converts a whole message at once.
     package static func convert(
         _ bytes: [UInt8], _ message: Int, into text: inout [UInt8]
     ) throws(WireError) {
@@ -29,7 +27,7 @@ package struct MessageToJSON {
         try writer.finish(&text)
     }
 
-    /// Writes what of the message is complete with these bytes.
+    /// Consumes the next chunk and writes the fields that are now complete.
     package mutating func add(_ bytes: [UInt8], to text: inout [UInt8]) throws(WireError) {
         if !hasBegun {
             hasBegun = true
@@ -44,13 +42,12 @@ package struct MessageToJSON {
         try write(&reader, message, &object, &text)
     }
 
-    /// Ends the message.
     package mutating func finish(_ text: inout [UInt8]) throws(WireError) {
         guard pending.isEmpty else { throw .truncated(offset: 0) }
         object.close(&text)
     }
 
-    /// Where the field that begins at `start` ends; nil if its end has not come yet.
+    /// Returns the end offset of the field at `start`, or nil if the field is incomplete.
     private static func fieldEnd(_ bytes: [UInt8], from start: Int) -> Int? {
         guard let tag = varint(bytes, from: start) else { return nil }
         switch tag.value & 7 {
@@ -61,7 +58,7 @@ package struct MessageToJSON {
             guard let length = varint(bytes, from: tag.end) else { return nil }
             let remaining = bytes.count - length.end
             return length.value <= UInt64(remaining) ? length.end + Int(length.value) : nil
-        // The reader, which gets all that is left, says what is wrong.
+        // Invalid wire type: pass all remaining bytes to `ProtoReader`, which reports the error.
         default: return bytes.count > start ? bytes.count : nil
         }
     }
@@ -74,7 +71,7 @@ package struct MessageToJSON {
             value |= UInt64(byte & 0x7f) << UInt64(7 * index)
             if byte < 0x80 { return (value, start + index + 1) }
         }
-        // Too long: the reader says so.
+        // The varint is too long: return an invalid wire type, so that `ProtoReader` reports the error.
         return (7, start + WireLimits.varintBytesMax)
     }
 
@@ -154,10 +151,10 @@ package struct MessageToJSON {
     }
 }
 
-/// An object that is being written: which field was last, and which there have been.
+/// The state of a JSON object that is being written.
 private struct OpenObject {
     private var seen: [Bool]
-    /// The place of the repeated field whose list is open.
+    /// The index of the repeated field whose array is still open.
     private var openList: Int?
     private var isEmpty = true
 
@@ -165,7 +162,7 @@ private struct OpenObject {
         seen = Array(repeating: false, count: fieldCount)
     }
 
-    /// Writes what stands before a value.
+    /// Writes the separator, field name and opening bracket that precede a value, as needed.
     package mutating func begin(
         _ field: FieldDescriptor, _ index: Int, _ text: inout [UInt8]
     ) throws(WireError) {

@@ -1,19 +1,18 @@
-// RegisteredVFS.swift: makes a page store known to SQLite under a name of its own.
-// Belongs here: sqlite3_vfs and what SQLite asks of a file system as a whole. Never here: an open
-// file (StoreFile.swift).
+// RegisteredVFS.swift: registers a page store with SQLite as a uniquely named VFS.
+// Belongs here: the sqlite3_vfs methods. Never here: operations on an open file (StoreFile.swift).
 // Source: sqlite.org/c3ref/vfs.html. SQLite's journal is off and temporary files live in memory:
 // only the database itself is ever opened, and nothing is deleted.
 
 internal import CSQLite
 internal import Synchronization
 
-/// A registration that ends with the last reference.
+/// A VFS registration that is removed on deinit.
 final class RegisteredVFS {
     private static let count = Atomic<UInt64>(0)
 
     private let structure: UnsafeMutablePointer<sqlite3_vfs>
     private let text: UnsafeMutablePointer<CChar>
-    /// That of no other store of this process; it never reaches a file.
+    /// Unique within this process, and never written to disk.
     let name: String
 
     init(store: PageStore) throws(StorageError) {
@@ -27,7 +26,7 @@ final class RegisteredVFS {
         vfs.szOsFile = Int32(MemoryLayout<StoreFile>.size)
         vfs.mxPathname = 64
         vfs.zName = UnsafePointer(text)
-        // Unretained: open files keep the store alive, and this goes with the store.
+        // Unretained, because the store owns this registration and open files retain the store.
         vfs.pAppData = Unmanaged.passUnretained(store).toOpaque()
         Self.fill(&vfs)
         structure.initialize(to: vfs)
@@ -49,7 +48,7 @@ final class RegisteredVFS {
             guard let vfs, let file, let context = vfs.pointee.pAppData else {
                 return SQLITE_CANTOPEN
             }
-            // A file without methods is not closed by SQLite when opening fails.
+            // If xOpen fails with `pMethods` nil, SQLite does not call xClose.
             file.pointee.pMethods = nil
             guard flags & SQLITE_OPEN_MAIN_DB != 0 else { return SQLITE_CANTOPEN }
             outFlags?.pointee = flags
@@ -72,8 +71,7 @@ final class RegisteredVFS {
             }
             return SQLITE_CANTOPEN
         }
-        // Neither time nor randomness may come into the tables: all nodes must write the same
-        // bytes.
+        // Time and randomness are constant, because all nodes must write identical bytes.
         vfs.xRandomness = { _, count, output in
             output?.update(repeating: 0, count: Int(count))
             return count

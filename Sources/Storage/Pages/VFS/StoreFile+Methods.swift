@@ -1,12 +1,12 @@
-// StoreFile+Methods.swift: what SQLite asks of the open database, answered from the page store.
+// StoreFile+Methods.swift: implements SQLite's file operations on the page store.
 // Belongs here: sqlite3_io_methods. Never here: versions (PageStore+Read.swift).
 // Source: sqlite.org/c3ref/io_methods.html, and Docs.docc/Pages.md, "SQLite's traps": 3 and 5 (a reader's header
-// comes from its pin), 6 (xFetch), 7 (neighbours are not touched by a write). Locks cost nothing:
-// readers see versions, the writer is alone.
+// comes from its pin), 6 (xFetch), 7 (a write leaves adjacent pages untouched). File locks never block, because readers
+// see pinned versions and there is only one writer.
 
 internal import CSQLite
 
-/// Extended result codes, which the importer cannot see because they are expressions.
+/// Extended result codes, which Swift cannot import because their C macros are expressions.
 private enum Code {
     static let readFailed = SQLITE_IOERR | 1 << 8
     static let shortRead = SQLITE_IOERR | 2 << 8
@@ -16,9 +16,9 @@ private enum Code {
 }
 
 extension StoreFile {
-    /// One table for all files; it is never freed, as SQLite keeps pointing to it.
+    /// The method table shared by all files; never freed, because SQLite keeps pointers to it.
     struct Methods: @unchecked Sendable {
-        // @unchecked Sendable: written once while it is made, only read afterwards.
+        // @unchecked Sendable: immutable after initialization.
         let pointer: UnsafeMutablePointer<sqlite3_io_methods>
     }
 
@@ -79,7 +79,7 @@ extension StoreFile {
         methods.xFetch = { file, offset, count, result in
             StoreFile.of(file).pointee.fetch(UInt64(offset), Int(count), result)
         }
-        // What was fetched stays in place until the pin goes: there is nothing to count.
+        // Fetched pages stay valid until the reader leaves its epoch, so no reference count is needed.
         methods.xUnfetch = { _, _, _ in SQLITE_OK }
     }
 
@@ -126,8 +126,8 @@ extension StoreFile {
         return SQLITE_OK
     }
 
-    /// Makes the change counter that of the pin: SQLite drops its cache exactly when the pin moves
-    /// (trap 3).
+    /// Derives the change counter from the pin, so SQLite drops its cache exactly when the pin changes (Pages.md, trap
+    /// 3).
     private func patchChangeCounter(_ output: UnsafeMutableRawPointer, _ start: Int, _ count: Int) {
         let counter = UInt32(truncatingIfNeeded: pinned.index).bigEndian
         for offset in [24, 92] where offset >= start && offset + 4 <= start + count {
@@ -189,7 +189,7 @@ extension StoreFile {
 }
 
 extension PageStore {
-    /// Copies part of a page as of `index`; the reader has pinned it.
+    /// Copies part of a page as of `index`, which the reader must have pinned.
     func read(
         _ page: UInt32, _ start: Int, _ count: Int, at index: UInt64,
         to output: UnsafeMutableRawPointer, for reader: UnsafeMutablePointer<ReaderSlot>
@@ -201,7 +201,7 @@ extension PageStore {
         if count == PageLimits.pageBytes, Int(bitPattern: output) & 7 == 0 {
             return try copy(page, at: index, to: output, for: reader)
         }
-        // The cache is full of what readers hold: a page of this thread's own, for a moment.
+        // The page could not be cached, so read it through a temporary buffer.
         let scratch = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.pageBytes, alignment: 64)
         defer { scratch.deallocate() }
@@ -209,7 +209,7 @@ extension PageStore {
         output.copyMemory(from: scratch + start, byteCount: count)
     }
 
-    /// Copies part of a page of the tip and what is pending on it.
+    /// Copies part of a page as the writer sees it: the tip plus pending writes.
     func readForWriter(
         _ page: UInt32, _ start: Int, _ count: Int, to output: UnsafeMutableRawPointer
     ) throws(StorageError) {

@@ -1,29 +1,26 @@
-// StoreFile.swift: the database as one connection has it open.
-// Belongs here: the file object SQLite allocates, opening and closing it. Never here: its methods
-// (StoreFile+Methods).
+// StoreFile.swift: the open database file of one SQLite connection.
+// Belongs here: the file object, opening and closing it. Never here: its I/O methods (StoreFile+Methods.swift).
 
 internal import CSQLite
 internal import Synchronization
 
-/// What stands in the memory that SQLite provides for an open file; confined to the connection's
-/// thread.
+/// The `sqlite3_file` subclass stored in memory that SQLite allocates; confined to the connection's thread.
 ///
-/// Plain data: SQLite neither initialises nor destroys it, so references are counted by hand.
+/// SQLite neither initializes nor destroys the struct, so its references are retained and released manually.
 struct StoreFile {
     var base: sqlite3_file
     var store: Unmanaged<PageStore>
-    /// What the connection's owner asks about; nil for a writer.
+    /// Holds the connection's last page store error, for `StoreReader.takeFailure`.
     var failure: Unmanaged<ReaderFailure>
-    /// The reader's announcement.
+    /// The slot that holds this connection's pin and epoch.
     var slot: UnsafeMutablePointer<ReaderSlot>
-    /// The state pinned between SHARED and unlock.
+    /// The state that is pinned while SQLite holds a SHARED lock.
     var pinned: StoreState
     var isPinned: Bool
     var isWriter: Bool
-    /// The writer generation this connection belongs to.
+    /// `PendingPages.generation` when the writer connection was opened; the connection is rejected once it changes.
     var generation: UInt64
 
-    /// Fills in the file object for a new connection.
     static func open(
         _ file: UnsafeMutablePointer<sqlite3_file>, store: PageStore, isWriter: Bool
     ) -> Int32 {
@@ -40,7 +37,7 @@ struct StoreFile {
         return SQLITE_OK
     }
 
-    /// Gives everything back; SQLite frees the memory.
+    /// Releases the pin, the slot and all references; SQLite frees the struct's memory.
     mutating func close() {
         unpin()
         failure.release()
@@ -59,21 +56,18 @@ struct StoreFile {
         return true
     }
 
-    /// Lets go of the pinned state.
     mutating func unpin() {
         guard isPinned else { return }
         isPinned = false
         store._withUnsafeGuaranteedRef { $0.unpin(slot) }
     }
 
-    /// The file object behind SQLite's pointer.
     @inline(__always)
     static func of(_ file: UnsafeMutablePointer<sqlite3_file>?) -> UnsafeMutablePointer<StoreFile> {
         guard let file else { preconditionFailure("SQLite passed no file") }
         return UnsafeMutableRawPointer(file).assumingMemoryBound(to: StoreFile.self)
     }
 
-    /// The file object of an open connection.
     static func of(_ connection: Connection) -> UnsafeMutablePointer<StoreFile> {
         var file: UnsafeMutableRawPointer?
         let code = sqlite3_file_control(
@@ -83,14 +77,13 @@ struct StoreFile {
     }
 }
 
-/// The last failure of the page store that a connection met; confined to its thread.
+/// The last page store error on a connection; confined to the connection's thread.
 final class ReaderFailure {
     var error: StorageError?
 }
 
 extension PageStore {
-    /// Pins the committed state in a slot, and from now on keeps all buffers of it; nil before
-    /// recovery is complete.
+    /// Enters the current epoch and pins the committed state in `slot`; nil before recovery is complete.
     func pinCommitted(_ slot: UnsafeMutablePointer<ReaderSlot>) -> StoreState? {
         readers.enter(slot)
         if let state = published.pin(in: slot) { return state }
@@ -98,7 +91,7 @@ extension PageStore {
         return nil
     }
 
-    /// The opposite of `pinCommitted`.
+    /// Clears the pin and leaves the epoch.
     func unpin(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.pin.store(ReaderSlot.idle, ordering: .releasing)
         readers.leave(slot)
