@@ -145,7 +145,7 @@ extension RaftNode {
                 RaftBug.heartbeatCommitsUnproven.isPlanted
                 ? hardState.commit : min(peer.match, hardState.commit)
         #else
-            commit = min(peer.match, hard.commit)
+            commit = min(peer.match, hardState.commit)
         #endif
         return Message(
             from: id, to: peer.member, term: term, body: .heartbeat(commit: commit, round: round))
