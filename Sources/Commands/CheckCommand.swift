@@ -89,7 +89,7 @@ enum CheckCommand {
             }
     }
 
-    /// What suggests that the wrong files were copied to this host.
+    /// Warnings about CA files that suggest the wrong files were copied to this host.
     private static func caWarnings(_ configuration: Configuration) -> [String] {
         let peer = configuration.peerTLS
         guard peer.isComplete, !peer.trustedCAFile.isEmpty else { return [] }

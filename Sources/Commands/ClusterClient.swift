@@ -1,5 +1,5 @@
-// ClusterClient.swift: calls of a command that survive the failure of a member.
-// Belongs here: repeating a call on the next endpoint. Never here: flags (EndpointFlags.swift), what is asked.
+// ClusterClient.swift: a client for commands that fails over between members.
+// Belongs here: retrying a call on the next endpoint. Never here: flags (EndpointFlags.swift), request contents.
 
 internal import Calls
 internal import Etcd
@@ -11,7 +11,7 @@ internal import Transport
 /// Makes unary calls that are safe to repeat; confined to one thread.
 final class ClusterClient {
     private static let callTimeoutMilliseconds = 10_000
-    /// How long a call is repeated: an election and a restart fit in.
+    /// How long a call is retried; long enough for an election and a restart.
     private static let retryPeriodNanoseconds: UInt64 = 12_000_000_000
     private static let pauseMicroseconds: UInt32 = 200_000
     /// After this many pipelined attempts, the remaining calls are made one at a time.
@@ -19,7 +19,7 @@ final class ClusterClient {
 
     private let endpoints: EndpointFlags
     private var connection: (client: GRPCClient, token: String)?
-    /// The endpoint that is tried first.
+    /// The index of the endpoint that is tried first.
     private var position = 0
     private var hasConnected = false
 
@@ -27,7 +27,7 @@ final class ClusterClient {
 
     private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
 
-    /// Makes a call; an error of the cluster ends the command.
+    /// Makes a call, and converts any failure to an `CommandError`.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
     ) throws(CommandError) -> Response {
@@ -35,7 +35,7 @@ final class ClusterClient {
         }
     }
 
-    /// Makes a call, and leaves its refusal to the caller.
+    /// Makes a call with retries, and throws the `ClientError` so that the caller can handle refusals.
     func attempt<Response: WireDecodable>(
         _ method: Method, _ request: [UInt8]
     ) throws(ClientError) -> Response {
@@ -57,7 +57,7 @@ final class ClusterClient {
                 }
             } catch {
                 guard hasConnected, Self.isTransient(error) else { throw error }
-                // A frozen member takes the whole time, and the others may well have a quorum.
+                // Try every endpoint even after the deadline: a hung member can use it up while the rest have a quorum.
                 guard MonotonicClock.nanoseconds < deadline || attemptCount < endpoints.urls.count
                 else {
                     throw .connection(
@@ -98,7 +98,7 @@ final class ClusterClient {
         return results.compactMap { $0 }
     }
 
-    /// The results of one attempt of each call; none without a working connection.
+    /// Attempts each call once; returns no results without a working connection.
     private func pipeline(_ method: Method, _ requests: [[UInt8]]) -> [Result<[UInt8], ClientError>]
     {
         guard let (client, token) = connection else { return [] }
@@ -123,7 +123,7 @@ final class ClusterClient {
         }
     }
 
-    /// Has the next call go to the next endpoint.
+    /// Drops the connection, so that the next call uses the next endpoint.
     func skipMember() {
         connection = nil
         position += 1

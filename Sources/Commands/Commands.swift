@@ -1,5 +1,5 @@
-// Commands.swift: the commands besides serving, by name.
-// Belongs here: the table, and finding one in it. Never here: what each does.
+// Commands.swift: the table of subcommands.
+// Belongs here: the table and its lookup. Never here: the implementation of a command.
 
 internal import Offline
 
@@ -18,25 +18,24 @@ extension Command {
             FormatCommand.command, DowngradeCommand.command,
         ]
 
-    /// The lines of `--help` that name some commands.
+    /// The section of `--help` that lists `commands`.
     static func summary(of commands: [Command]) -> String {
         let rows = commands.map { ["  martlet \($0.spec.usage)", $0.spec.purpose] }
         return (["Commands (each has its own --help):"] + TextTable.lines(rows)).joined(
             separator: "\n")
     }
 
-    /// What a command line asks for.
     enum Request {
         case run(Command, arguments: [String])
-        /// A text for standard output.
+        /// Help text for standard output.
         case help(String)
-        /// The server's flags, or what it refuses.
+        /// Arguments for the server's flag parser, which also reports unknown words.
         case serve([String])
     }
 
     /// Reads the first words of a command line.
     ///
-    /// - Throws: `usage` for words that are no command.
+    /// - Throws: `usage` if the first word names a command group, but no subcommand of it follows.
     static func request(_ arguments: [String]) throws(CommandError) -> Request {
         guard let first = arguments.first, !first.hasPrefix("-") else { return .serve(arguments) }
         let rest = Array(arguments.dropFirst())

@@ -1,6 +1,6 @@
-// EndpointFlags.swift: where members are, who asks them, and whom the asker trusts: for commands that are clients.
+// EndpointFlags.swift: the endpoints, credentials and TLS settings of client commands.
 // Belongs here: etcdctl's flags and variables, those of the dqlite shell, and the defaults from the local member. Never
-// here: calls (MemberConnection.swift), what is asked.
+// here: calls (MemberConnection.swift), request contents.
 // Source: etcdctl/README.md of etcd.
 
 internal import Calls
@@ -12,7 +12,7 @@ internal import Server
 internal import Settings
 internal import Transport
 
-/// Where the members are, who asks, and whom it trusts: etcdctl's flags.
+/// The connection settings of a client command, from etcdctl's flags.
 struct EndpointFlags {
     static let all = [
         CommandFlag(
@@ -32,21 +32,21 @@ struct EndpointFlags {
         CommandFlag("password", default: "", "Password for --user."),
     ]
 
-    /// Those that were given, or that of the local member.
+    /// The given endpoints, or else the local member's client URL.
     private(set) var urls: [EndpointURL] = []
-    /// Where the local member's peers probably serve clients, for when it is down itself.
+    /// The probable client URLs of the local member's peers, as a fallback if the local member is down.
     private(set) var guessedURLs: [EndpointURL] = []
     private var tls = ClientTLS()
     private var login: AuthenticateRequest?
     /// Whether the operator has accepted that a password is sent without TLS.
     private var allowsPlainLogin = false
 
-    /// - Parameter nodes: HOST:PORT of members that share one certificate, in the place of --endpoints.
+    /// - Parameter nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
     init(_ flags: CommandFlags, nodes: [String]? = nil) throws(CommandError) {
         func given(_ name: String) -> String? {
             let variable = "ETCDCTL_" + name.uppercased().replacing("-", with: "_")
             guard !flags.isGiven(name) else { return flags.text(name) }
-            // Its variables are about its endpoints.
+            // Ignore etcdctl's variables with `nodes`, because they apply to etcdctl's own endpoints.
             return nodes == nil ? ProcessArguments.environment[variable] : nil
         }
         func text(_ name: String) -> String { given(name) ?? flags.text(name) }
@@ -64,7 +64,7 @@ struct EndpointFlags {
         }
         tls.skipsVerification = skips
         if nodes != nil, tls.trustedCAFile.isEmpty {
-            // The certificate of k8s-dqlite's nodes is its own authority.
+            // k8s-dqlite's nodes share a self-signed certificate, which is its own CA.
             (tls.trustedCAFile, tls.checksHost) = (tls.certificateFile, false)
         }
         if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() {
@@ -80,7 +80,7 @@ struct EndpointFlags {
 
     private func parse(_ words: [String]) throws(CommandError) -> [EndpointURL] {
         guard !words.isEmpty else { throw .usage("--endpoints is empty") }
-        // As etcdctl: certificates mean TLS where the endpoint does not say.
+        // As in etcdctl, an endpoint without a scheme uses TLS if certificates are given.
         let scheme = tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? "http" : "https"
         return try words.map { (word) throws(CommandError) in
             do throws(ValueError) {
@@ -134,7 +134,7 @@ struct EndpointFlags {
         guard isatty(STDIN_FILENO) == 1, !ShellCommand.isDqlite else { return "" }
         var original = termios()
         tcgetattr(STDIN_FILENO, &original)
-        // Ctrl-C ends the line instead of the process, which would leave the terminal without its echo.
+        // Ctrl-C ends the line instead of killing the process, which would leave the terminal's echo off.
         let interrupt: UInt8 = 3
         var withoutEcho = original
         withoutEcho.c_lflag &= ~tcflag_t(ECHO | ISIG)
@@ -151,7 +151,7 @@ struct EndpointFlags {
         return String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
     }
 
-    /// The same for one URL, which a member may have named.
+    /// A copy of these settings with `url` as the only endpoint, such as a URL from the member list.
     func only(_ url: EndpointURL) -> EndpointFlags {
         var one = self
         (one.urls, one.guessedURLs) = ([url], [])
@@ -190,7 +190,7 @@ struct EndpointFlags {
         throw .refused(reasons.joined(separator: "; "))
     }
 
-    /// Runs a piece of a call.
+    /// Runs `body`, and converts a `ClientError` to an `CommandError` for the user.
     static func withClientErrors<Result>(
         _ body: () throws(ClientError) -> Result
     ) throws(CommandError) -> Result {

@@ -4,7 +4,6 @@
 
 internal import Settings
 
-/// Reads and edits files of the form NAME=VALUE.
 enum EnvironmentFile {
     /// The text of a file, with Unix line ends and without a byte-order mark.
     static func text(at path: String) throws(ConfigurationError) -> String {
@@ -12,7 +11,7 @@ enum EnvironmentFile {
         return String(text.trimmingPrefix("\u{feff}")).replacing("\r\n", with: "\n")
     }
 
-    /// The variables in a text; the last assignment counts.
+    /// Parses the variables; the last assignment of a name wins.
     static func variables(in text: String) -> [String: String] {
         var variables: [String: String] = [:]
         let lines = text.split(separator: "\n").filter { line in
@@ -28,7 +27,7 @@ enum EnvironmentFile {
         return variables
     }
 
-    /// The numbers of the lines that assign a variable for a shell or an editor, but not for systemd.
+    /// The numbers of the lines whose `ETCD_` assignment systemd ignores, because of `export` or a byte-order mark.
     static func linesThatSystemdIgnores(in bytes: [UInt8]) -> [Int] {
         bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated()
             .compactMap { index, bytes in
@@ -38,7 +37,7 @@ enum EnvironmentFile {
             }
     }
 
-    /// The text with another value in each line that assigns a variable.
+    /// Returns `text` with every assignment of `name` set to `value`.
     static func setting(_ name: String, to value: String, in text: String) -> String {
         text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             assignment(line)?.name == name ? line.prefix { $0 != "=" } + "=" + value : String(line)
@@ -53,7 +52,7 @@ enum EnvironmentFile {
 }
 
 extension StringProtocol {
-    /// Without white space and byte-order marks at its ends.
+    /// The string without leading and trailing whitespace or byte-order marks.
     var trimmed: SubSequence {
         let isBlank = { (character: Character) in character.isWhitespace || character == "\u{feff}"
         }

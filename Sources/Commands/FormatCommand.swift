@@ -1,5 +1,5 @@
 // FormatCommand.swift: shows the cluster's format version, and raises or lowers it.
-// Belongs here: asking, waiting, and what is said. Never here: when a change is allowed (Member/Format).
+// Belongs here: requests, waiting and output. Never here: when a change is allowed (Member/Format).
 
 internal import Calls
 internal import Etcd
@@ -25,7 +25,7 @@ enum FormatCommand {
             fileCount: 0, takesMoreFiles: true, flags: EndpointFlags.all, shared: []),
         run: run)
 
-    /// How often a raise is tried while members are unreachable: an idle one may not have sent anything yet.
+    /// Attempts to raise the format while members seem unreachable, as an idle member may not have reported yet.
     private static let attemptsMax = 10
     private static let pauseMicroseconds: UInt32 = 300_000
     private static let pollsPerReport = 30
@@ -71,7 +71,7 @@ enum FormatCommand {
         }
     }
 
-    /// The version that was typed; 0 for none.
+    /// Parses the VERSION operand; 0 if it is absent.
     private static func version(in words: [String]) throws(CommandError) -> UInt64 {
         guard let word = words.first else { return 0 }
         guard words.count == 1, let version = UInt8(word),
@@ -84,7 +84,7 @@ enum FormatCommand {
         return UInt64(version)
     }
 
-    /// Sends one request to the first endpoint that knows it; nil if none does, or its leader does not.
+    /// Sends the request to the first endpoint that implements it; nil if none does, or if the leader does not.
     private static func requestFormat(
         _ version: UInt64, _ cluster: (client: ClusterClient, endpointCount: Int)
     ) throws(CommandError) -> FormatResponse? {
@@ -101,7 +101,7 @@ enum FormatCommand {
                     throw .protocolError(reason: "etcdserver: permission denied: the role root is needed")
                 }
             }
-            // An older release that a cluster of format 2 refuses cannot serve a linearizable read.
+            // Confirm with a linearizable read, which fails on an older release that a format 2 cluster has excluded.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
             let _: ReceivedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
             return nil

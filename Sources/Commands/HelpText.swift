@@ -4,7 +4,6 @@
 internal import Offline
 internal import Settings
 
-/// Writes what `martlet --help` prints.
 enum HelpText {
     /// The flags that most members need, which are listed first.
     private static let common = [
@@ -39,7 +38,7 @@ enum HelpText {
             .joined()
     }
 
-    /// What it prints where it is called as k8s-dqlite.
+    /// The help text when the program is invoked as k8s-dqlite.
     static func k8sDqlite() -> String {
         """
         Usage: k8s-dqlite [flags]

@@ -5,13 +5,13 @@
 internal import Etcd
 internal import Settings
 
-/// What a command line of k8s-dqlite asks for.
+/// The action that a k8s-dqlite command line requests.
 enum K8sDqliteCommand: Equatable {
     /// Serve, with these flags.
     case serve([String])
-    /// Only say something.
+    /// Print this text and exit.
     case output(String)
-    /// What is not there, and what to do instead.
+    /// Fail with this message, because the subcommand is not supported.
     case refuse(String)
 
     init(_ arguments: [String]) {
@@ -26,7 +26,7 @@ enum K8sDqliteCommand: Equatable {
                 """)
         case "completion": self = .refuse("shell completion is not supported")
         default:
-            // The last one of a flag counts.
+            // The default goes first, because the last occurrence of a flag wins.
             let directory = FlagTable.k8sDqlite.first { $0.name == FlagTable.storageFlag }
             self = .serve(
                 ["--\(FlagTable.storageFlag)=\(directory?.defaultText ?? "")"] + arguments)

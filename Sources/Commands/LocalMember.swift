@@ -1,6 +1,6 @@
 // LocalMember.swift: the configuration of the member on this machine, so that commands need no flags there.
-// Belongs here: where it is looked for. Never here: what commands take from it (EndpointFlags.swift,
-// PeerCommandClient.swift). Other processes than the first are not searched, because any user could name one "martlet".
+// Belongs here: finding that configuration. Never here: using it (EndpointFlags.swift, PeerCommandClient.swift).
+// Only process 1 is inspected, because any user could name another process "martlet".
 
 internal import Etcd
 internal import Glibc
@@ -9,18 +9,18 @@ internal import Offline
 internal import Server
 internal import Settings
 
-/// What a member on this machine is started with.
+/// The arguments and environment of a member on this machine.
 struct LocalMember {
-    /// Where that was found, for messages.
+    /// Where the configuration was found, for messages.
     let source: String
     var arguments: [String] = []
     var environment: [String: String]
-    /// Where relative paths start; nil for the current directory.
+    /// The base of relative paths; nil for the current directory.
     let directory: String?
-    /// For a package's service: the user that it runs as, and the files that systemd reads for it.
+    /// For a packaged systemd service: its user and its environment files.
     var service: (user: String, files: [String])?
 
-    /// The variables of this process, if they configure a member.
+    /// The member that this process's environment configures, if any.
     static var inEnvironment: LocalMember? {
         LocalMember(
             source: "the environment", environment: ProcessArguments.environment, directory: nil
@@ -44,7 +44,7 @@ struct LocalMember {
             environment: Dictionary(variables) { $1 }, directory: "/proc/1/cwd")
     }
 
-    /// As martlet.service and etcd.service read their files.
+    /// The member of martlet.service or etcd.service, from the same environment files that systemd reads.
     private static var ofService: LocalMember? {
         guard
             var own = read(
@@ -78,13 +78,13 @@ struct LocalMember {
         ).ifConfigured
     }
 
-    /// Nil unless a variable sets a flag; Kubernetes, for one, sets ETCD_SERVICE_HOST in unrelated pods.
+    /// Nil unless a variable sets a real flag; Kubernetes, for example, sets ETCD_SERVICE_HOST in unrelated pods.
     private var ifConfigured: LocalMember? {
         let names = FlagTable.all.map(\.name).filter { $0 != "version" }
         return names.contains { environment[Flag.variable($0)]?.isEmpty == false } ? self : nil
     }
 
-    /// A path of the configuration as this process has to open it.
+    /// Resolves a configured path against the member's directory.
     func path(_ path: String) -> String {
         guard let directory, !path.isEmpty, !path.hasPrefix("/") else { return path }
         return "\(directory)/\(path)"
@@ -92,11 +92,11 @@ struct LocalMember {
 
     /// Makes the member's directory the current one, for commands that take no paths of their own.
     func enterDirectory() {
-        // Without it, the error names the first file that is not found.
+        // A failure is ignored here, because opening the first configured file then reports an error.
         if let directory { _ = chdir(directory) }
     }
 
-    /// The settings as the member reads them, and its warnings.
+    /// Loads the configuration as the member does, with its warnings.
     func load() throws(ConfigurationError) -> (configuration: Configuration, warnings: [String]) {
         let outcome = try Configuration.load(arguments: arguments, environment: environment) {
             (file) throws(ConfigurationError) in try ConfigurationFile.read(path(file))

@@ -1,5 +1,5 @@
-// MemberConnection.swift: calls of a command to one member, which is chosen again after a failure.
-// Belongs here: connecting, logging in, and decoding responses. Never here: flags (EndpointFlags.swift), what is asked.
+// MemberConnection.swift: a command's connection to one member, which reconnects after a failure.
+// Belongs here: connecting, logging in, and decoding responses. Never here: flags (EndpointFlags.swift).
 
 internal import Etcd
 internal import Glibc
@@ -12,7 +12,7 @@ final class MemberConnection {
     let endpoints: EndpointFlags
     private let timeout: Int
     private var client: GRPCClient?
-    /// Of the last login; empty for none.
+    /// The auth token of the last login; empty if there is none.
     private(set) var token: String
 
     /// The socket of the call that Ctrl-C cancels; -1 if there is none, or it has been canceled.
@@ -20,8 +20,8 @@ final class MemberConnection {
     private var isCancelable = false
 
     /// - Parameters:
-    ///   - timeout: of each call, in milliseconds.
-    ///   - token: of an earlier login, which spares another.
+    ///   - timeout: the timeout of each call, in milliseconds.
+    ///   - token: the auth token of an earlier login, which avoids logging in again.
     init(_ endpoints: EndpointFlags, timeout: Int = 10_000, token: String = "") {
         (self.endpoints, self.timeout, self.token) = (endpoints, timeout, token)
     }
@@ -29,14 +29,14 @@ final class MemberConnection {
     /// From now on, Ctrl-C cancels this connection's call instead of ending the process.
     func cancelCallsOnInterrupt() {
         isCancelable = true
-        // A signal handler must not be the first to touch it.
+        // Initialize the static now, because lazy initialization is unsafe in a signal handler.
         Self.cancelable.store(-1, ordering: .relaxed)
         signal(SIGINT) { _ in
             shutdown(MemberConnection.cancelable.exchange(-1, ordering: .relaxed), Int32(SHUT_RDWR))
         }
     }
 
-    /// Makes a call, and hands over each message of its response.
+    /// Makes a call, and passes each response message to `body`.
     func call(
         _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void
     ) throws(CommandError) {
@@ -69,7 +69,6 @@ final class MemberConnection {
         (client, token) = (activeClient, currentToken)
     }
 
-    /// Makes a call that has one response.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
     ) throws(CommandError) -> Response {
@@ -80,7 +79,7 @@ final class MemberConnection {
         return response
     }
 
-    /// All rows of a query that has few.
+    /// Runs a query and buffers all its rows; for small results only.
     func rows(_ sql: String, isLocal: Bool) throws(CommandError) -> [[QueryValue]] {
         var (width, values) = (0, [QueryValue]())
         try call(.query, QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }) {
@@ -97,7 +96,6 @@ final class MemberConnection {
 }
 
 extension GRPCClient {
-    /// Makes a call that has one response.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: [UInt8], token: String = "", timeoutMilliseconds: Int? = nil
     ) throws(ClientError) -> Response {
@@ -105,7 +103,7 @@ extension GRPCClient {
         return try response(to: method)
     }
 
-    /// Waits for the one response of the call that was begun.
+    /// Waits for the single response of the call started with `begin`.
     func response<Response: WireDecodable>(to method: Method) throws(ClientError) -> Response {
         guard let message = try next(), try next() == nil else {
             throw .protocolError(reason: "there is not exactly one response to \(method.path)")
@@ -119,12 +117,12 @@ extension GRPCClient {
 }
 
 extension QueryValue {
-    /// A text, on one line; nil for other values.
+    /// A text value as one printable line; nil for other types.
     var plainText: String? {
         if case .text(let bytes) = self { RowText.readable(bytes, keepsLines: false) } else { nil }
     }
 
-    /// A number; 0 for other values.
+    /// The numeric value; 0 for other types.
     var number: Double {
         switch self {
         case .integer(let value): Double(value)

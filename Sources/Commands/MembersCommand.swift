@@ -1,6 +1,6 @@
 // MembersCommand.swift: the commands for automatic membership: bootstrap and leave.
-// Belongs here: their flags, and asking until it is done. Never here: what members answer (BootstrapParticipant.swift,
-// Executor+Joining.swift), how many a StatefulSet is to have (StatefulSet.swift).
+// Belongs here: their flags and retry loops. Never here: the members' side (BootstrapParticipant.swift,
+// Executor+Joining.swift), reading the replica count (StatefulSet.swift).
 
 internal import Etcd
 internal import Logging
@@ -17,7 +17,7 @@ internal import Transport
 enum MembersCommand {
     static let all = [bootstrap, ScaleCommand.command, leave]
 
-    /// Who asks is known as members know each other; variables count too, as a member's own has them.
+    /// The server flags, also read from the environment, with which these commands authenticate as a peer.
     static let shared = [
         "name", "initial-advertise-peer-urls", "initial-cluster-token", "martlet-members",
         "martlet-join-token-file", "peer-cert-file", "peer-key-file", "peer-client-cert-file",
@@ -101,7 +101,7 @@ enum MembersCommand {
         }
     }
 
-    /// Tells why it takes longer, once for each reason.
+    /// Prints the reason for waiting whenever it changes.
     private static func reportWaiting(_ reason: String, _ lastReason: inout String) {
         if reason != lastReason { Console.warn("martlet: waiting: \(reason)") }
         lastReason = reason
@@ -134,15 +134,15 @@ enum MembersCommand {
                 "leave needs --if-beyond: a member leaves only when the cluster is scaled down")
         }
         let client = try PeerCommandClient(flags)
-        // Less than nothing only asks.
+        // A negative count only queries the desired size.
         var request = DeclareMembersRequest.with { $0.count = -1 }
         if let set = StatefulSet.current {
             do throws(StatefulSet.RequestError) {
-                // Nobody leaves where all stop, nor in a rolling update: then the cluster is not even asked.
+                // No member leaves in a full shutdown or a rolling update, so the cluster is not contacted.
                 guard let desired = try set.desiredState(), !desired.keepsThisPod else { return }
                 request = desired.request
             } catch {
-                // The cluster may know more, and its leader goes on looking.
+                // Continue anyway: the cluster may know the count, because its leader polls the StatefulSet too.
                 Console.warn(
                     "martlet: cannot read the StatefulSet's replica count: \(error.reason)")
             }
@@ -164,7 +164,7 @@ enum MembersCommand {
 }
 
 extension MemberSeeds {
-    /// Reads a word of a command line.
+    /// Parses one element of `--members`.
     fileprivate init(command word: String) throws(CommandError) {
         do throws(ValueError) {
             try self.init(word)

@@ -1,10 +1,10 @@
 // OutputFormat.swift: the flag --format of the commands that print text or one JSON document.
-// Belongs here: reading the flag, and where each kind of output goes. Never here: what a command says.
+// Belongs here: parsing the flag, choosing stdout or stderr. Never here: the output of a command.
 
 internal import Etcd
 internal import Offline
 
-/// Text for people, or one JSON document.
+/// Human-readable text, or one JSON document.
 struct OutputFormat: Sendable {
     static let flag = CommandFlag(
         "format", short: "f", default: "table", "Output format: table or json.")
@@ -12,12 +12,12 @@ struct OutputFormat: Sendable {
 
     let isJSON: Bool
 
-    /// Prints text for people, which goes to standard error if standard output is for the document.
+    /// Prints a human-readable line, to standard error if standard output is reserved for JSON.
     func printLine(_ text: String) {
         if isJSON { Console.warn(text) } else { Console.printLine(text) }
     }
 
-    /// Prints the document, if one was asked for.
+    /// Prints the JSON document; does nothing in text mode.
     func finish(_ fields: [(String, JSON)]) throws(CommandError) {
         guard isJSON, !Console.write(Array((JSON(fields).text + "\n").utf8)) else { return }
         throw .refused("the result cannot be written to standard output")

@@ -1,5 +1,5 @@
-// PeerCommandClient.swift: a command that speaks with members at their peer URLs.
-// Belongs here: whom it asks, as whom, and for how long. Never here: what it asks for (MembersCommand.swift).
+// PeerCommandClient.swift: the client for commands that contact members at their peer URLs.
+// Belongs here: targets, credentials and the deadline. Never here: the commands' logic (MembersCommand.swift).
 
 internal import Etcd
 internal import Logging
@@ -12,14 +12,14 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// Asks members for a command; the process ends with it.
+/// Sends peer requests for a command; needs no shutdown, because the process exits with the command.
 struct PeerCommandClient {
     let configuration: Configuration
     private let peerRequests: PeerRequests
     private let deadline: UInt64
 
     private static let pauseNanoseconds: UInt64 = 500_000_000
-    /// A member that takes longer to say who it is counts as down.
+    /// A member that does not respond to a probe within this time counts as down.
     private static let probeNanoseconds: UInt64 = 5_000_000_000
 
     init(_ flags: CommandFlags) throws(CommandError) {
@@ -64,9 +64,9 @@ struct PeerCommandClient {
                 + "certificate or join token. Run it on a member's machine, or unset the variable")
     }
 
-    /// The member that a word leads to, and the first address at which it answers; nil if nobody does.
+    /// Probes one element of `--members`; returns the first address that responds with its response, or nil.
     ///
-    /// - Parameter fault: gets why an address could not be used.
+    /// - Parameter fault: set to the first resolution or connection error.
     func probe(
         of seeds: MemberSeeds, named word: String, fault: inout String?
     ) throws(CommandError) -> (place: MemberSeeds.Target, participant: ParticipantResponse)? {
@@ -77,7 +77,7 @@ struct PeerCommandClient {
             peerRequests.probe(at: target) { faults.append($0) }.map { (target, $0) }
         }
         fault = faults.first
-        // A cluster of whoever happened to answer first would serve at once, and the others join it.
+        // Otherwise the first responder would bootstrap a cluster alone and serve at once, and the rest would join it.
         guard Set(found.map(\.1.name)).count <= 1 else {
             throw .refused(
                 "\(word) resolves to several members: list each initial member separately")
@@ -85,7 +85,7 @@ struct PeerCommandClient {
         return found.first
     }
 
-    /// With certificates members speak TLS.
+    /// The default scheme and port of peer URLs; the scheme is https if peer certificates are configured.
     private var urlTemplate: EndpointURL {
         let own = configuration.initialAdvertisePeerURLs.first
         let isSecure = configuration.peerTLS.isComplete || own?.scheme.isSecure == true
@@ -93,7 +93,7 @@ struct PeerCommandClient {
             scheme: isSecure ? .https : .http, host: "localhost", port: own?.port ?? 2380)
     }
 
-    /// Gives an order to found; returns why it was not taken, or nil.
+    /// Returns the reason if the member did not accept the request, or nil if it did.
     func sendBootstrapRequest(
         _ proposal: BootstrapProposal, at target: MemberSeeds.Target,
         _ participant: ParticipantResponse
@@ -108,9 +108,9 @@ struct PeerCommandClient {
         return response.refusal.isEmpty ? nil : response.refusal
     }
 
-    /// Asks the members that run, one after the other, for something that goes through the log.
+    /// Sends a request that goes through the Raft log to each running member, until one accepts it.
     ///
-    /// - Parameter urls: where to ask instead of at the configured members.
+    /// - Parameter urls: the peer URLs to try; nil for the configured members.
     func propose(_ kind: PeerFrame, _ request: some WireMessage, at urls: [EndpointURL]? = nil)
         -> RequestOutcome
     {
@@ -137,7 +137,7 @@ struct PeerCommandClient {
         return .refused(reasons.joined(separator: "; "))
     }
 
-    /// Tells the cluster its desired size, until that succeeds or the time is over.
+    /// Sends the desired cluster size, retrying until the deadline.
     func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError)
         -> DeclareMembersResponse
     {
@@ -154,9 +154,8 @@ struct PeerCommandClient {
         }
     }
 
-    /// The members now.
     func members() throws(CommandError) -> [MemberRow] {
-        // A negative size only asks.
+        // A negative count only queries, and changes nothing.
         try declareDesiredSize(.with { $0.count = -1 }).members.map(MemberRow.init)
     }
 
@@ -180,7 +179,7 @@ struct PeerCommandClient {
         return zip(members, results).filter { $1 != true }.map(\.0.id)
     }
 
-    /// Waits before the next attempt, unless time is over.
+    /// Waits before the next attempt; throws once the deadline has passed.
     func pause(_ step: BootstrapStep) throws(CommandError) {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {

@@ -1,5 +1,5 @@
 // ScaleCommand.swift: `martlet scale`: sets the desired cluster size, and removes dead members first.
-// Belongs here: its flags, finding out who is down, and what is said. Never here: the forecast (ScalePlan.swift).
+// Belongs here: its flags, detecting dead members, and output. Never here: predicting the result (ScalePlan.swift).
 
 internal import Etcd
 internal import Member
@@ -57,7 +57,7 @@ enum ScaleCommand {
         throws(CommandError)
     {
         let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
-        // With authentication only the leader accepts this, so all others are tried.
+        // With authentication on, only the leader accepts this request, so try every remaining member.
         let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
             EndpointURL.init(valid:))
         while true {

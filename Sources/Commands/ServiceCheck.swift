@@ -1,5 +1,5 @@
-// ServiceCheck.swift: what `martlet check` examines for a package's service: systemd's view, the user, and the host.
-// Belongs here: faults that root's own reading of the settings would miss. Never here: settings (CheckCommand.swift).
+// ServiceCheck.swift: the part of `martlet check` for a packaged service: its environment files, user and host.
+// Belongs here: problems that loading the settings as root would miss. Never here: settings (CheckCommand.swift).
 
 internal import Etcd
 internal import Glibc
@@ -8,7 +8,7 @@ internal import NIOCore
 internal import Server
 internal import Settings
 
-/// One examination, which gives up root's rights, so it is the last thing that a command does.
+/// Checks a systemd service; drops root privileges, so it must be the command's last step.
 struct ServiceCheck {
     private(set) var errors: [String] = []
     private(set) var warnings: [String] = []
@@ -16,13 +16,13 @@ struct ServiceCheck {
     private let files: [String]
     private let configuration: Configuration
 
-    /// What martlet.service creates, or takes ownership of, before it starts the member.
+    /// The files that martlet.service creates, or takes ownership of, before it starts the member.
     private static let preparedFiles = ["member.key", "member.pem", "ca.pem"]
     private static let preparedDirectories = ["default", "member", "backups"].map {
         "/var/lib/martlet/\($0)"
     }
 
-    /// Nil unless the member is that of a service.
+    /// Nil unless the member is run by a systemd service.
     init?(_ member: LocalMember, _ configuration: Configuration) {
         guard let service = member.service else { return nil }
         (user, files, self.configuration) = (service.user, service.files, configuration)

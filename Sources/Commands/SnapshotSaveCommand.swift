@@ -1,5 +1,5 @@
-// SnapshotSaveCommand.swift: fetches the store of a running member as the SQLite file that it is.
-// Belongs here: asking, and that all came. Never here: connections (Transport/Client), the file's name (OutputFile).
+// SnapshotSaveCommand.swift: downloads a running member's database as an SQLite file.
+// Belongs here: the request and the checksum. Never here: connections (Transport/Client), file naming (OutputFile).
 // Source: etcdctl/README.md of etcd: its flags and variables, SNAPSHOT SAVE.
 
 internal import Bolt
@@ -48,14 +48,14 @@ enum SnapshotSaveCommand {
         return size
     }
 
-    /// Writes what comes; returns its length without the checksum, which was compared.
+    /// Writes the received parts and verifies the checksum; returns the length without the checksum.
     private static func receive(
         from client: GRPCClient, into output: OutputFile
     ) throws(CommandError) -> UInt64 {
         let digest = SHA256()
         var size: UInt64 = 0
         var progress: Progress?
-        // The last part is the checksum: one is written once another one follows.
+        // The last part is the checksum, so each part is written only after the next one arrives.
         var last: [UInt8] = []
         while let message = try EndpointFlags.withClientErrors({ () throws(ClientError) in try client.next() }
         ) {

@@ -1,10 +1,10 @@
-// TextTable.swift: rows in aligned columns, for people.
+// TextTable.swift: human-readable tables with aligned columns.
 // Belongs here: widths and padding. Never here: tables for scripts (RowText.swift).
 
-/// Lays out tables; cells stay text, whatever they contain.
+/// Lays out tables, and escapes control characters in their cells.
 enum TextTable {
     private static let gap = 2
-    /// Columns are not shortened below this.
+    /// Columns are not truncated below this width.
     private static let widthMin = 12
 
     /// One line for each row; a row may have fewer cells than the first, and its last one then spans the rest.

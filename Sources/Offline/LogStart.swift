@@ -5,21 +5,21 @@
 
 internal import Storage
 
-/// The log entry that a new store's database stands at.
+/// The log entry that a new store's database corresponds to.
 ///
 /// All members that install the same database must use the same entry, so a migration records it in the database.
 package struct LogStart: Equatable {
     var index: UInt64
     var term: UInt64
 
-    /// The start of a cluster with a new ID.
+    /// The log start of a cluster that gets a new ID.
     static let first = LogStart(index: 1, term: 1)
     /// A larger index or term is corruption, and could overflow.
     static let numberMax: UInt64 = 1 << 62
 }
 
 extension LogStart {
-    /// What a migration recorded; `first` for k8s-dqlite's data, and for a database that an earlier release made.
+    /// Reads the start that a migration recorded; `first` for k8s-dqlite data and databases from earlier releases.
     init(storedOn connection: Connection) throws(StorageError) {
         let meta = MetaTable(connection: connection)
         self.init(
@@ -27,7 +27,7 @@ extension LogStart {
             term: UInt64(max(1, try meta.value(.migratedTerm) ?? 1)))
     }
 
-    /// Records it, inside the caller's transaction.
+    /// Writes the start to the table `meta`, inside the caller's transaction.
     func write(on connection: Connection) throws(StorageError) {
         let meta = MetaTable(connection: connection)
         try meta.set(.migratedIndex, to: Int64(index))

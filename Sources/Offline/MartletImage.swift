@@ -1,5 +1,5 @@
-// MartletImage.swift: a Martlet database in a plain file, checked before anything is made of it.
-// Belongs here: what has to hold of it, and what it says of itself. Never here: copying (StoreBuilder).
+// MartletImage.swift: a Martlet database in a plain file, verified before a store is built from it.
+// Belongs here: integrity checks and summary statistics. Never here: copying (StoreBuilder).
 // Source: sqlite.org/fileformat2.html 1.3 (header), sqlite.org/pragma.html#pragma_integrity_check.
 
 internal import Bolt
@@ -8,13 +8,13 @@ internal import Etcd
 package import Machine
 package import Storage
 
-/// An SQLite file of Martlet, open for reading; confined to its thread.
+/// A Martlet SQLite file, open for reading; confined to one thread.
 package final class MartletImage {
     let file: InputFile
     package let connection: Connection
     let pageCount: UInt32
 
-    /// What `snapshot status` shows.
+    /// The output of `snapshot status`.
     package struct Summary: Equatable {
         package var hash: UInt32
         package var revision: Int64
@@ -23,12 +23,12 @@ package final class MartletImage {
         package var version: String
     }
 
-    /// Opens it and compares its head with its length.
+    /// Opens the database and checks the page count in its header against the file size.
     package convenience init(_ file: InputFile) throws(CommandError) {
         try self.init(file, connection: nil)
     }
 
-    /// - Parameter opened: a connection to a file that has no name any more.
+    /// - Parameter opened: an existing connection, for a file that is already unlinked.
     init(_ file: InputFile, connection opened: Connection?) throws(CommandError) {
         self.file = file
         let buffer = BoltBuffer(byteCount: 100)
@@ -64,7 +64,7 @@ package final class MartletImage {
         }
     }
 
-    /// Has SQLite look at every page, and compares the tables with each other.
+    /// Runs SQLite's integrity check and cross-checks the tables.
     package func verify() throws(CommandError) {
         try query { () throws(StorageError) in
             let check = self.connection.statement("PRAGMA integrity_check(1)")
@@ -75,7 +75,7 @@ package final class MartletImage {
             guard try Schema.exists(on: self.connection) else {
                 throw .incompatible(file: self.file.path, found: "no Martlet tables")
             }
-            // Neither is ever made here; either would run by itself on the first write.
+            // Martlet never creates triggers or views; foreign ones could run automatically on the first write.
             let unexpectedObjects = try self.connection.integer(
                 "SELECT count(*) FROM sqlite_master WHERE type NOT IN ('table', 'index')")
             guard unexpectedObjects == 0 else {
@@ -92,9 +92,9 @@ package final class MartletImage {
         }
     }
 
-    /// `verify` that fails soon once a signal is given.
+    /// Runs `verify`, and fails promptly when `signal` fires.
     package func verify(until signal: StopSignal) throws(CommandError) {
-        // SQLite forgets an interruption that finds no statement under way: this one is until the end.
+        // SQLite ignores an interrupt while no statement is active, so keep one active throughout.
         let pendingStatement = try query { () throws(StorageError) in
             let pendingStatement = self.connection.statement("SELECT 1 UNION ALL SELECT 2")
             _ = try pendingStatement.step()
@@ -106,7 +106,6 @@ package final class MartletImage {
         }
     }
 
-    /// What the tables say of the state.
     func header() throws(CommandError) -> StateHeader {
         try query { () throws(StorageError) in try StateHeader(storedOn: self.connection) }
     }
@@ -141,7 +140,7 @@ package final class MartletImage {
 }
 
 extension StateHeader {
-    /// The header of a store as its tables have it.
+    /// Derives the state header from the store's tables.
     init(storedOn connection: Connection) throws(StorageError) {
         let alarms = try AlarmTable(connection: connection).all()
         self.init(

@@ -1,18 +1,17 @@
-// MemberDatabase.swift: a database file that is given by itself, but lies in a member's directory.
-// Belongs here: whether it has all that the member knows. Never here: its contents (MartletImage.swift).
+// MemberDatabase.swift: a database file that is passed to a command alone but is part of a data directory.
+// Belongs here: checking that the file has all of the member's writes. Never here: its contents (MartletImage.swift).
 
 package import Member
 internal import Storage
 
 /// The file `db` of a data directory.
 package enum MemberDatabase {
-    /// Keeps the member that a database file belongs to from starting, as long as the result lives; nil if the file
-    /// is no member's, as a snapshot or a copy.
+    /// Locks the file's data directory for the lifetime of the result; nil for a standalone snapshot or copy.
     ///
-    /// The file stands at the last checkpoint: what was acknowledged since is in the log alone. Its checksums lie
-    /// beside it, so it is compared with them here: who reads the file by itself can't tell a changed value.
-    /// - Throws: `refused` if the log has more than the file, or can't be read; `store` if the member runs, or if a
-    ///   page is damaged.
+    /// The file reflects the last checkpoint; later acknowledged writes are only in the log. Page checksums are in a
+    /// separate file and are verified here, because reading the database alone cannot detect a changed value.
+    /// - Throws: `refused` if the log is ahead of the file or unreadable; `store` if the member is running or a page is
+    ///   corrupt.
     package static func lock(_ path: String) throws(CommandError) -> DataDirectory? {
         guard let directory = try folder(of: path) else { return nil }
         let disk = OverlayDisk()
@@ -25,7 +24,7 @@ package enum MemberDatabase {
         } catch .disk(.locked(path: let file)) {
             throw .store(.disk(.locked(path: file)), directory: directory)
         } catch .corruptPage(page: let page, reason: let reason) {
-            // A copy of the file alone would be taken with this page.
+            // Do not advise copying the file alone: the copy would be accepted with the corrupt page.
             throw .store(.corruptPage(page: page, reason: reason), directory: directory)
         } catch {
             throw .refused(
@@ -49,7 +48,7 @@ package enum MemberDatabase {
             let layout = try DataLayout(DataDirectory.parent(of: name))
             try layout.checkConsistent()
             let folder = layout.folder
-            // What was copied away has `db.meta` at the most.
+            // A copied database may come with `db.meta`, but not with `identity`.
             if Paths.resolved("\(folder)/db") == Paths.resolved(path),
                 InputFile.isFile("\(folder)/db.meta"), InputFile.isFile("\(folder)/identity")
             {

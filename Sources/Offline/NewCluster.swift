@@ -1,14 +1,14 @@
-// NewCluster.swift: the cluster that a restored or imported store begins.
-// Belongs here: its members and ids, from etcd's flags. Never here: files (StoreBuilder).
+// NewCluster.swift: the new cluster that a restore or an import bootstraps.
+// Belongs here: its members and IDs, derived from etcd's flags. Never here: files (StoreBuilder).
 // Source: Rules.md G17; etcdutl/README.md of etcd: each member restores from the same file, with the same flags
-// but --name and its own URLs.
+// except --name and its own URLs.
 
 internal import Etcd
 package import Member
 package import Settings
 package import Storage
 
-/// The members of a cluster that begins, and which of them this directory is for.
+/// The initial members of a new cluster, and the identity of the local member.
 package struct NewCluster: Equatable {
     package let members: [MemberRow]
     package let identity: Identity
@@ -32,11 +32,11 @@ package struct NewCluster: Equatable {
         self.identity = identity
     }
 
-    /// Writes the cluster into the tables, in place of any other; inside the caller's transaction.
+    /// Replaces the cluster in the tables with this one, inside the caller's transaction.
     package func write(on connection: Connection) throws(StorageError) {
         if try !Schema.isCurrent(on: connection) { try Schema.upgrade(on: connection) }
         try connection.execute("DELETE FROM member; DELETE FROM removed_member")
-        // A login is for the cluster that it was made in.
+        // Auth tokens are valid only in the cluster that issued them.
         try AuthTokenTable(connection: connection).removeAll()
         let table = MemberTable(connection: connection)
         for member in members { try table.set(member) }
@@ -54,31 +54,29 @@ package struct NewCluster: Equatable {
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.membership)
         try meta.remove(.incarnation)
-        // How many members there are to be was said of the other cluster.
+        // The desired replica count applied to the old cluster only.
         try meta.remove(.declaredMembers)
         try meta.remove(.declaredVersion)
         try meta.remove(.declaredPodsStart)
     }
 
-    /// The same members as the cluster that begins with some content.
+    /// The same members with a cluster ID that also depends on the restored content.
     ///
-    /// The id of etcd's formula is that of any cluster that the same flags found. Members that were restored from
-    /// something else, or begin empty, would meet this one as its own, and whoever is in the majority would "repair"
-    /// the others' data away.
-    /// - Parameter content: tells the source, and what was done to it; the same on each member, whatever SQLite it has.
+    /// etcd's formula gives the same ID to all clusters bootstrapped with the same flags. Members that start empty or
+    /// from another source would then be accepted as peers, and the majority would overwrite the minority's data.
+    /// - Parameter content: identifies the source and any revision bump; equal on all members, for any SQLite version.
     package func seeded(with content: [UInt64]) -> NewCluster {
         let id = ClusterIdentity.clusterID(memberIDs: members.map(\.id), content: content)
         return NewCluster(
             members: members, identity: Identity(clusterID: id, memberID: identity.memberID))
     }
 
-    /// What goes into the file `identity`: whom this member listens to before it reads the tables.
+    /// The contents of the file `identity`, including the peers to accept before the tables are read.
     package var stored: StoredIdentity { StoredIdentity(identity, peers: members) }
 }
 
-/// What a restore does to revisions, so that nobody takes a new one for one seen before.
+/// Raises the revision in a restore, so that clients cannot mistake a new revision for one they saw before.
 package struct RevisionBump: Equatable {
-    /// How much is added to the current revision.
     package var amount: Int64 = 0
     /// Whether everything up to the new current revision counts as compacted.
     package var marksCompacted = false
@@ -87,17 +85,17 @@ package struct RevisionBump: Equatable {
         (self.amount, self.marksCompacted) = (amount, marksCompacted)
     }
 
-    /// What lets clients notice that writes may be lost.
+    /// The recommended bump, which lets clients notice that writes may have been lost.
     static let advised = RevisionBump(amount: advisedAmount, marksCompacted: true)
 
     package static let amountMax: Int64 = 1 << 40
-    /// More than any cluster has got to since its last backup.
+    /// More revisions than a cluster is expected to create after its last backup.
     package static let advisedAmount: Int64 = 1_000_000_000
-    /// What is said where no revision is added.
+    /// The message to print if the revision is not bumped.
     package static let advice =
         "clients that cache revisions, such as Kubernetes, need --bump-revision=\(advisedAmount) "
         + "--mark-compacted"
-    /// What is said where one is.
+    /// The message to print if the revision is bumped.
     package static let effect =
         "all revisions up to this one are marked as compacted: clients that cached one must relist"
 

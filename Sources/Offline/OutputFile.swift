@@ -1,5 +1,5 @@
-// OutputFile.swift: a file that is there whole or not at all.
-// Belongs here: writing beside the name, the checksum, the rename. Never here: contents.
+// OutputFile.swift: an output file that appears atomically.
+// Belongs here: writing under a temporary name, the checksum, the rename. Never here: contents.
 // Source: Rules.md M8 (the SHA-256 at the end of a snapshot).
 
 package import Bolt
@@ -8,7 +8,7 @@ internal import Glibc
 internal import Member
 package import Storage
 
-/// A file under construction; what is not `finish`ed goes with the object.
+/// A file being written; it is deleted with this object unless `finish` succeeded.
 package final class OutputFile {
     package let path: String
     private let disk: any Disk
@@ -16,12 +16,10 @@ package final class OutputFile {
     private let scratch: String
     private var isFinished = false
 
-    /// What a name ends with until the file is whole.
+    /// The suffix of the temporary name.
     package static let unfinishedSuffix = ".part"
 
-    /// Begins a file; one of that name must not exist.
-    ///
-    /// - Parameter unfinishedSuffix: what the name ends with meanwhile.
+    /// Creates the temporary file; fails if `path` already exists.
     package init(
         _ path: String, disk: any Disk, unfinishedSuffix: String = OutputFile.unfinishedSuffix
     ) throws(CommandError) {
@@ -46,11 +44,10 @@ package final class OutputFile {
 
     deinit {
         guard !isFinished else { return }
-        // Nobody is told: the name says that it is a part.
+        // Errors are ignored: the suffix marks a leftover file as incomplete.
         _ = unlink(scratch)
     }
 
-    /// Writes all of `bytes` at an offset.
     package func write(_ bytes: [UInt8], at offset: UInt64) throws(BoltError) {
         do throws(DiskError) {
             try file.write(bytes, at: offset)
@@ -59,12 +56,12 @@ package final class OutputFile {
         }
     }
 
-    /// Adds the checksum of everything, and gives the file its name; durable when it returns.
+    /// Appends the SHA-256 checksum and renames the file to its final name; durable on return.
     ///
     /// - Parameters:
-    ///   - hasChecksum: whether the file is one that ends with it.
-    ///   - proceed: called before each part is read back; what it throws ends the work.
-    ///   - check: looks at the whole file before it gets its name.
+    ///   - hasChecksum: false to omit the checksum.
+    ///   - proceed: called for each chunk that is hashed; throws to cancel.
+    ///   - check: validates the complete file before the rename.
     package func finish(
         byteCount: UInt64, hasChecksum: Bool = true, proceed: () throws(CommandError) -> Void = {},
         check: (_ path: String) throws(CommandError) -> Void = { _ in }

@@ -1,12 +1,11 @@
-// Progress.swift: tells on standard error how far a long command is.
-// Belongs here: a bar for terminals, a line now and then for everything else. Never here: results, which go
-// to standard output.
+// Progress.swift: reports the progress of a long command on standard error.
+// Belongs here: a bar on terminals, periodic lines elsewhere. Never here: results, which go to standard output.
 
 internal import Glibc
 internal import Machine
 internal import Storage
 
-/// What a command says of one of its steps; confined to its thread.
+/// The progress display for one step of a command; confined to one thread.
 package final class Progress {
     private let label: String
     private let total: UInt64
@@ -18,12 +17,10 @@ package final class Progress {
 
     private static let barWidth = 30
     private static let updateNanoseconds: UInt64 = 100_000_000
-    /// Without a terminal, steps shorter than this say nothing before their end.
+    /// Without a terminal, a step shorter than this prints only its final line.
     private static let lineNanoseconds: UInt64 = 2_000_000_000
 
-    /// - Parameters:
-    ///   - label: what is being done, "reading keys".
-    ///   - total: the amount that is all of it.
+    /// - Parameter total: the amount of work that counts as 100%, in the unit of `update`.
     package init(_ label: String, total: UInt64, isQuiet: Bool = false) {
         self.label = label
         self.total = max(1, total)
@@ -32,7 +29,6 @@ package final class Progress {
         nextUpdate = startTime
     }
 
-    /// So much is done.
     package func update(_ done: UInt64, _ detail: @autoclosure () -> String = "") {
         guard !isQuiet else { return }
         let now = MonotonicClock.nanoseconds
@@ -51,7 +47,7 @@ package final class Progress {
         }
     }
 
-    /// All is done.
+    /// Prints the final line with the elapsed time.
     package func finish(_ detail: String = "") {
         guard !isQuiet else { return }
         let seconds = Double(MonotonicClock.nanoseconds - startTime) / 1e9

@@ -1,17 +1,16 @@
-// Recovery.swift: the steps from a member of a lost cluster to the only member of a new one.
-// Belongs here: what is found, what is written, in which order. Never here: flags and questions.
+// Recovery.swift: the steps that make a member of a lost cluster the only member of a new one.
+// Belongs here: inspecting and rewriting the store, and the write order. Never here: flags and prompts.
 
 internal import Etcd
 package import Member
 internal import Storage
 
-/// One recovery; confined to its thread.
 package final class Recovery {
     private let store: StoppedStore
     private let path: String
     private let own: MemberRow
     private let members: [MemberRow]
-    /// The tables are of another cluster than the file `identity`: only that is left to be written.
+    /// Whether an earlier recovery rewrote the tables but stopped before updating the file `identity`.
     package let isInterrupted: Bool
     private let name: String
     private let peerURLs: [String]
@@ -20,9 +19,7 @@ package final class Recovery {
     private var revision: Int64 = 0
     private var keys = 0
 
-    /// - Parameters:
-    ///   - name: of the member from now on; nil for the one it has.
-    ///   - peerURLs: where it can be reached from now on; nil for where it was.
+    /// Pass nil for `name` or `peerURLs` to keep the member's current value.
     package init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(CommandError) {
         self.store = store
         path = store.directory.root
@@ -37,7 +34,7 @@ package final class Recovery {
         let identity = store.identity.identity
         let id = identity.memberID
         isInterrupted = clusterInTables != identity.clusterID
-        // An interrupted recovery has written its member down, and not yet whose the directory is.
+        // After an interrupted recovery the tables have the new member ID, and `identity` still has the old one.
         let isNew = isInterrupted && members.count == 1
         guard let row = isNew ? members.first : members.first(where: { $0.id == id }) else {
             throw .refused(
@@ -49,12 +46,12 @@ package final class Recovery {
         self.peerURLs = peerURLs ?? row.peerURLs
     }
 
-    /// The members that are dropped.
+    /// The names of the members that the recovery drops.
     var otherMembers: [String] {
         members.filter { $0.id != own.id }.map { $0.name.isEmpty ? $0.id.idText : $0.name }
     }
 
-    /// Looks at everything before anything is changed.
+    /// Verifies the pages and collects the statistics for `report`, without changing any file.
     package func inspect() throws(CommandError) {
         try store.checkPages()
         try applyUncommitted()
@@ -68,13 +65,13 @@ package final class Recovery {
         }
     }
 
-    /// Applies what the log has beyond what is known to be committed.
+    /// Applies the log entries beyond the commit index.
     func applyUncommitted() throws(CommandError) {
         uncommittedEntries = try store.applyUncommitted()
         state = store.opened.pages.committedState
     }
 
-    /// What the directory holds, and what it cannot hold.
+    /// A description of the directory's contents and of the writes that may be lost.
     package var report: String {
         let identity = store.identity.identity
         var lines = [
@@ -100,7 +97,7 @@ package final class Recovery {
         return lines.joined(separator: "\n")
     }
 
-    /// What will be done.
+    /// A description of the changes that the recovery will make.
     package func plan(_ bump: RevisionBump) -> String {
         var lines = [
             "will make this the only member of a new cluster, \(name) at "
@@ -122,7 +119,7 @@ package final class Recovery {
         return lines.joined(separator: "\n")
     }
 
-    /// Brings the tables to the new cluster, durably.
+    /// Durably rewrites the tables for the new cluster.
     package func run(_ bump: RevisionBump) throws(CommandError) {
         var generator = SystemRandomNumberGenerator()
         let id = ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: generator.next())
@@ -140,9 +137,9 @@ package final class Recovery {
         try tables.finish()
     }
 
-    /// Makes the directory the new member's.
+    /// Writes the new member's identity, which completes the recovery.
     package func finish() throws(CommandError) -> StoredIdentity {
-        // Read from the disk: after an interruption it is all that is known.
+        // Read the new cluster from disk: after an interruption, that is the only record of it.
         let (rows, clusterID) = try Self.cluster(in: store.directory)
         guard let member = rows.first, rows.count == 1 else {
             throw .refused(
@@ -156,7 +153,7 @@ package final class Recovery {
         return stored
     }
 
-    /// What to do next.
+    /// The next steps for the operator.
     package func advice(_ stored: StoredIdentity) -> String {
         let identity = stored.identity
         let name = stored.peers.first?.name ?? ""

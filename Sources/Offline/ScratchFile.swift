@@ -1,26 +1,25 @@
-// ScratchFile.swift: a file for the time of one command.
-// Belongs here: making, writing, handing it on for reading. Never here: formats.
-// It loses its name as soon as it is open: whatever ends the process, nothing is left behind. Where SQLite needs the
-// name, it goes a little later.
+// ScratchFile.swift: a temporary file for one command.
+// Belongs here: creating and writing it, converting it for reading. Never here: formats.
+// The file is unlinked once it is open (later if SQLite needs its name), so a crash leaves nothing behind.
 
 internal import Glibc
 internal import Member
 
-/// A file under construction; confined to its thread.
+/// A temporary file being written; confined to one thread.
 package final class ScratchFile {
-    /// The place of commands that have no output file to put it beside.
+    /// The `siblingPath` for commands that have no output file.
     package static let systemSiblingPath = "/var/tmp/martlet"
 
-    /// What is unpacked into it, for messages.
+    /// The name of the input that is written to this file, for error messages.
     private let source: String
     private let descriptor: Int32
-    /// Nil if it has none any more.
+    /// Nil if the file is already unlinked.
     private let name: String?
     private var isHandedOff = false
 
     /// - Parameters:
-    ///   - place: beside which it lies, unless TMPDIR says another folder.
-    ///   - keepsName: whether it can be opened by its name once it is read, until that is dropped.
+    ///   - siblingPath: the file is created next to this path, unless TMPDIR is set.
+    ///   - keepsName: true to defer the unlink, so that a reader can reopen the file by name.
     init(
         for source: String, beside siblingPath: String, keepsName: Bool = false
     ) throws(CommandError) {
@@ -37,7 +36,7 @@ package final class ScratchFile {
         if let name { unlink(name) }
     }
 
-    /// A new file: in TMPDIR if that is set, else beside `place` or where the system keeps such files.
+    /// Creates a file in TMPDIR if set; otherwise next to `siblingPath` or, failing that, in `systemFolders`.
     package static func create(
         for source: String, beside siblingPath: String, stem: String = ".martlet"
     ) throws(CommandError) -> (descriptor: Int32, name: String) {
@@ -60,7 +59,7 @@ package final class ScratchFile {
         )
     }
 
-    /// The last is the data volume, which is all that a container with a read-only root file system may have.
+    /// The last fallback is the data volume, which may be the only writable location in a container.
     private static var systemFolders: [String] {
         ["/var/tmp", "/tmp"]
             + (environmentValue("ETCD_DATA_DIR").map { [DataDirectory.parent(of: $0)] } ?? [])
@@ -70,7 +69,6 @@ package final class ScratchFile {
         getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    /// Writes all of `bytes` at an offset.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(CommandError) {
         guard let position = off_t(exactly: offset) else {
             throw .corrupt(file: source, reason: "it puts a page at offset \(offset)")
@@ -88,12 +86,12 @@ package final class ScratchFile {
         }
     }
 
-    /// The file as it is now, to be read while more is written.
+    /// Opens the current contents for reading while writing continues.
     func reader() throws(CommandError) -> InputFile {
         try InputFile(dup(descriptor), of: source, reopeningPath: source)
     }
 
-    /// The file, to be read from now on.
+    /// Stops writing and transfers the descriptor to an `InputFile`.
     consuming func intoInputFile() throws(CommandError) -> InputFile {
         isHandedOff = true
         return try InputFile(descriptor, of: source, reopeningPath: name ?? source)

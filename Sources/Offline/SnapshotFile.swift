@@ -1,5 +1,5 @@
-// SnapshotFile.swift: a file that a snapshot came in: whose it is, and whether it is what was sent.
-// Belongs here: telling Martlet's from etcd's, the checksum at the end. Never here: contents.
+// SnapshotFile.swift: identifies the format of a snapshot file and verifies its checksum.
+// Belongs here: distinguishing Martlet's format from etcd's, the trailing checksum. Never here: contents.
 // Source: Rules.md M8: the length mod 512 is 32, and the last 32 bytes are the SHA-256 of the rest.
 
 internal import Bolt
@@ -7,7 +7,6 @@ internal import Etcd
 
 /// A snapshot file, opened and identified.
 package struct SnapshotFile {
-    /// Who made it.
     package enum Kind: Equatable {
         /// An SQLite database.
         case martlet
@@ -39,7 +38,7 @@ package struct SnapshotFile {
         if try file.bytes(at: 0, Self.sqliteMagic.count) == Self.sqliteMagic {
             kind = .martlet
         } else {
-            // Whether it is one is for the reader to say, page by page.
+            // Assume bbolt; the bbolt reader validates each page later.
             kind = .etcd
             file.unlinkTemporaryName()
         }
@@ -47,9 +46,9 @@ package struct SnapshotFile {
 
     package var path: String { file.path }
 
-    /// Compares the checksum, as is due before anything is made of the file.
+    /// Verifies the trailing checksum; call this before using the file.
     ///
-    /// - Parameter proceed: called before each part; what it throws ends the work.
+    /// - Parameter proceed: called before each chunk; throws to cancel.
     package func checkIntegrity(
         isQuiet: Bool, proceed: () throws(CommandError) -> Void = {}
     ) throws(CommandError) {

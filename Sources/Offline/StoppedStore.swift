@@ -1,5 +1,5 @@
-// StoppedStore.swift: the store of a member that does not run, opened by a command.
-// Belongs here: opening as the server does, and everything that its log says. Never here: changing it.
+// StoppedStore.swift: the store of a stopped member, opened by a command.
+// Belongs here: opening the store and replaying its log as the server does. Never here: changing it.
 
 package import Member
 internal import Settings
@@ -11,17 +11,17 @@ package final class StoppedStore {
     let identity: StoredIdentity
     package let opened: OpenedStore
 
-    /// Whether a directory has a store, or the beginnings of one.
+    /// Whether a directory has a store, even one on a volume that is not mounted.
     package static func exists(in directory: String) throws(CommandError) -> Bool {
         let layout = try DataLayout(directory)
         return layout.hasStore || layout.isUnmounted
     }
 
-    /// Opens it, as a start of the server does.
+    /// Opens the store as server startup does.
     ///
     /// - Parameters:
-    ///   - writes: false to leave every file as it is.
-    ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
+    ///   - writes: false to leave all files unchanged.
+    ///   - logFolder: the value of `--wal-dir`; nil for the location that the store records.
     package convenience init(_ path: String, writes: Bool = true, logFolder: String? = nil)
         throws(CommandError)
     {
@@ -29,7 +29,7 @@ package final class StoppedStore {
         let layout = try DataLayout(path)
         try layout.checkConsistent()
         let folder = layout.hasStore ? layout.folder : path
-        // Looked for first: a directory that is none of ours gets no lock file.
+        // Check before opening, so that no lock file is created in an unrelated directory.
         guard
             ["\(folder)/identity", DataDirectory.marker(folder)].contains(where: InputFile.isFile),
             layout.hasStore
@@ -43,7 +43,7 @@ package final class StoppedStore {
         try self.init(try layout.openStopped(writes: writes, logFolder: logFolder))
     }
 
-    /// Opens that of a directory which this process has locked.
+    /// Opens the store in a directory that this process has already locked.
     init(_ directory: DataDirectory) throws(CommandError) {
         self.directory = directory
         let path = directory.path
@@ -61,21 +61,21 @@ package final class StoppedStore {
         }
     }
 
-    /// Applies entries of the log that are not known to be committed; returns how many.
+    /// Applies the log entries that are not known to be committed; returns their count.
     ///
-    /// Whoever wrote them may have been told that they are: this member cannot know.
+    /// They may have been acknowledged to clients without this member learning of the commit.
     package func applyUncommitted() throws(CommandError) -> Int {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try opened.applyRest()
         }
     }
 
-    /// Compares every page with its checksum.
+    /// Verifies the checksum of every page.
     package func checkPages() throws(CommandError) {
         try opened.pages.checkAll(in: directory.path)
     }
 
-    /// Reads the tables as of everything that was applied.
+    /// Runs `body` on the state that includes all applied entries.
     package func read<Result>(
         _ body: (Connection) throws(StorageError) -> Result
     ) throws(CommandError) -> Result {
@@ -86,10 +86,9 @@ package final class StoppedStore {
 }
 
 extension PageStore {
-    /// Compares every page of the database file with its checksum, and says how far it is.
+    /// Verifies the checksum of every page in the database file, with a progress display.
     ///
-    /// - Parameter directory: the one it lies in.
-    /// - Throws: `store` with the first page that is damaged.
+    /// - Throws: `store` for the first corrupt page.
     func checkAll(in directory: String) throws(CommandError) {
         let total = UInt64(checkpointState.pageCount)
         let progress = Progress("checking pages", total: total)

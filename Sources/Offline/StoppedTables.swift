@@ -1,14 +1,14 @@
-// StoppedTables.swift: the tables of a stopped member while they are changed, all at once or not at all.
-// Belongs here: from pages in memory to the disk. Never here: what is changed (Recovery.swift, EtcdV2Backfill.swift),
+// StoppedTables.swift: changes the tables of a stopped member atomically.
+// Belongs here: installing the changed pages on disk. Never here: the changes (Recovery.swift, EtcdV2Backfill.swift),
 // whether other members have to agree.
 
 internal import Member
 internal import Storage
 
-/// The store of a member that needs nobody's consent; nothing of it is on the disk before `finish`.
+/// Writes to a stopped member's store without replication; nothing reaches the disk before `finish`.
 final class StoppedTables: TableTarget {
     let path: String
-    /// Nil before the first use, and from the end on: it goes before the pages beneath it.
+    /// Opened lazily and closed by `finish`; it must be closed before the page store.
     private var writer: Connection?
     private let store: StoppedStore
     private let pages: PageStore
@@ -17,7 +17,7 @@ final class StoppedTables: TableTarget {
 
     private static let chunkBytes = 512 << 10
 
-    /// - Parameter store: everything that its log has was applied.
+    /// - Parameter store: a store whose whole log has been applied.
     init(_ store: StoppedStore) {
         self.store = store
         path = store.directory.path
@@ -52,12 +52,12 @@ final class StoppedTables: TableTarget {
         }
     }
 
-    /// Puts the store in the place of the one on the disk, durably.
+    /// Durably replaces the store on disk with the changed state.
     func finish() throws(CommandError) {
         writer = nil
         try withStorageErrors(in: path) { () throws(StorageError) in
             let disk = store.directory.disk
-            // What another member had begun to send is of the former state.
+            // A partly received snapshot from another member belongs to the old state.
             try SnapshotStaging.discard(disk: disk, directory: path)
             let staging = try SnapshotStaging.open(
                 disk: disk, directory: path, base: pages.checkpointState)

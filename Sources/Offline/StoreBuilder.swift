@@ -1,18 +1,18 @@
-// StoreBuilder.swift: makes a data directory: empty until it is whole.
-// Belongs here: the order of files, what a crash leaves. Never here: what goes into the tables.
-// A marker is the first file that is made durable and the last that goes: with it the directory is nobody's,
-// the server refuses it, and the next restore begins by emptying it.
+// StoreBuilder.swift: builds a data directory, which is unusable until it is complete.
+// Belongs here: write order and crash safety. Never here: the contents of the tables.
+// A marker file is made durable first and removed last. While it exists, the server refuses the directory, and the next
+// restore starts by emptying it.
 
 internal import Bolt
 package import Member
 package import Storage
 
-/// A new store under construction, durable after `finish`; confined to its thread.
+/// A new store under construction, durable after `finish`; confined to one thread.
 package final class StoreBuilder: TableTarget {
     package let path: String
     private let disk: any Disk
     private let segmentBytes: Int
-    /// Whether nobody is to be told on the terminal how far it is: a server makes this store.
+    /// Suppresses progress output; set when a server builds the store.
     let isQuiet: Bool
     private let directory: DataDirectory
     private var pages: PageStore?
@@ -20,18 +20,16 @@ package final class StoreBuilder: TableTarget {
     private var index: UInt64 = 0
     private var term = StoreBuilder.term
 
-    /// The term of everything that a new store begins with, unless it continues another log.
+    /// The initial term of a new store, unless it continues another log.
     static let term: UInt64 = 1
-    /// Page versions in memory above which they are written to the file.
+    /// In-memory page versions above this size trigger a checkpoint.
     private static let overlayBytesMax = 32 << 20
-    /// Clean pages in memory: the system has the rest, and an import stays below 200 MB whatever its size.
+    /// The page cache size; the OS caches the rest, so that an import of any size stays below 200 MB.
     private static let cacheBytes = 32 << 20
 
-    /// Takes a directory that does not exist, is empty, or is what an interrupted attempt left.
+    /// Starts in a directory that is missing, empty, or left over from an interrupted attempt.
     ///
-    /// - Parameters:
-    ///   - logFolder: where the log is to lie; nil for the directory itself.
-    ///   - segmentBytes: the size of the log's segments.
+    /// - Parameter logFolder: a separate log directory; nil to keep the log in `path`.
     init(
         path: String, logFolder: String? = nil, disk: any Disk,
         segmentBytes: Int = Storage.LogLimits.segmentBytes
@@ -45,7 +43,7 @@ package final class StoreBuilder: TableTarget {
         }
     }
 
-    /// Begins in a directory that this process has locked and that has no owner yet; what was begun in it goes.
+    /// Starts in a directory that this process has locked and that has no identity yet; removes any partial store.
     init(
         in directory: DataDirectory, segmentBytes: Int = Storage.LogLimits.segmentBytes
     ) throws(CommandError) {
@@ -57,7 +55,7 @@ package final class StoreBuilder: TableTarget {
         try withStorageErrors(in: path) { () throws(StorageError) in try directory.removeStore() }
     }
 
-    /// Copies a database that was checked.
+    /// Copies a verified database.
     package func adopt(_ image: MartletImage, at start: LogStart = .first) throws(CommandError) {
         let progress = Progress(
             "copying pages", total: image.file.byteCount, isQuiet: isQuiet)
@@ -73,9 +71,9 @@ package final class StoreBuilder: TableTarget {
         progress.finish("\(image.pageCount) pages")
     }
 
-    /// Copies pages from anywhere.
+    /// Copies the pages of a database from any source.
     ///
-    /// - Parameter read: fills the buffer from an offset of the database.
+    /// - Parameter read: fills the buffer with the bytes at an offset of the database.
     func adopt(
         pageCount: UInt32, header: StateHeader, at start: LogStart = .first,
         read: (UnsafeMutableRawBufferPointer, UInt64) throws(StorageError) -> Void
@@ -88,7 +86,7 @@ package final class StoreBuilder: TableTarget {
         term = start.term
     }
 
-    /// The connection that writes; opened at the first use.
+    /// Opens the page store and its write connection on first use.
     private func open() throws(StorageError) -> (PageStore, Connection) {
         if let pages, let writer { return (pages, writer) }
         let opened = try PageStore.open(
@@ -100,19 +98,18 @@ package final class StoreBuilder: TableTarget {
         return (opened, connection)
     }
 
-    /// The connection, for statements that outlive one transaction; they go before `finish`.
+    /// The write connection, for statements that outlive a transaction; release them before `finish`.
     package func openConnection() throws(StorageError) -> Connection {
         try open().1
     }
 
-    /// Begins a transaction.
     package func begin() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().1.execute("BEGIN IMMEDIATE")
         }
     }
 
-    /// Ends a transaction; what it wrote becomes one step of the store's history.
+    /// Commits the transaction and publishes its pages under the next log index.
     package func commit() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             let (pages, connection) = try open()
@@ -126,24 +123,23 @@ package final class StoreBuilder: TableTarget {
         }
     }
 
-    /// The hash of all pages as they are now.
     package func databaseHash() throws(CommandError) -> UInt64 {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.committedState.databaseHash
         }
     }
 
-    /// Makes the file of the database whole by itself, and closes it.
+    /// Checkpoints all pages into the database file and closes it.
     func closeDatabase() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.checkpointWithoutLog()
-            // The connection goes before the pages beneath it.
+            // Close the connection before the page store that it uses.
             writer = nil
             pages = nil
         }
     }
 
-    /// Makes the directory a member's, durably.
+    /// Creates the log and writes the member's identity, which durably completes the directory.
     ///
     /// - Parameters:
     ///   - seed: for the new log's salt.

@@ -1,12 +1,12 @@
-// SupersededStore.swift: keeps the store of a member that rejoins the cluster which it had forgotten.
-// Belongs here: completing the database file. Never here: names and their order (DataDirectory+Superseded.swift).
+// SupersededStore.swift: preserves a member's store when the member rejoins a cluster that it had lost track of.
+// Belongs here: completing the database file. Never here: file names and rename order (DataDirectory+Superseded.swift).
 
 package import Member
 internal import Storage
 
 /// Sets a superseded store aside without losing a write that it acknowledged.
 package enum SupersededStore {
-    /// Writes the whole log into the database file, and moves that out of the way.
+    /// Applies the whole log to the database file, and moves the file aside.
     ///
     /// - Returns: the new path of the file; nil if the store was empty.
     package static func setAside(in directory: DataDirectory) throws(CommandError) -> String? {

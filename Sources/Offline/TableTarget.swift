@@ -1,12 +1,12 @@
-// TableTarget.swift: the tables of a store that somebody fills: a new member's, or some for the time of an export.
+// TableTarget.swift: the destination of an import: a new member's tables, or temporary tables for an export.
 // Belongs here: transactions. Never here: what is written (…Importer.swift), directories (StoreBuilder.swift).
 
 internal import Glibc
 package import Storage
 
-/// Tables under construction; confined to their thread.
+/// Tables under construction; confined to one thread.
 package protocol TableTarget: AnyObject {
-    /// What people call the place, for messages.
+    /// The location to show in error messages.
     var path: String { get }
     /// The connection, for statements that outlive one transaction.
     func openConnection() throws(StorageError) -> Connection
@@ -15,7 +15,7 @@ package protocol TableTarget: AnyObject {
 }
 
 extension TableTarget {
-    /// Runs one transaction.
+    /// Runs `body` in one transaction.
     package func write(
         _ body: (Connection) throws(StorageError) -> Void
     ) throws(CommandError) {
@@ -26,14 +26,12 @@ extension TableTarget {
     }
 }
 
-/// Tables in a file without a name, which goes with this.
+/// Tables in an unlinked temporary file, which disappears with this object.
 package final class ScratchTables: TableTarget {
     package let path: String
     private let connection: Connection
 
-    /// - Parameters:
-    ///   - source: what is read into them, for messages.
-    ///   - siblingPath: beside which they lie, unless TMPDIR says another folder.
+    /// Creates the file next to `siblingPath`, unless TMPDIR is set; `source` names the input in error messages.
     package init(for source: String, beside siblingPath: String) throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(for: source, beside: siblingPath)
         close(descriptor)

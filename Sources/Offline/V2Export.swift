@@ -1,11 +1,11 @@
-// V2Export.swift: the keys of API v2 as JSON, for whoever wants to put them elsewhere.
-// Belongs here: where they are read and written. Never here: their form (Member/V2, V2Dump.swift).
+// V2Export.swift: exports API v2 keys as JSON, for import into other systems.
+// Belongs here: the source and the destination. Never here: the JSON format (Member/V2, V2Dump.swift).
 
 internal import Bolt
 internal import Member
 package import Storage
 
-/// Where `martlet export --v2` writes to.
+/// The destination of `martlet export --v2`.
 package enum V2Export {
     case standardOutput
     case file(OutputFile)
@@ -15,9 +15,7 @@ package enum V2Export {
         self = path.isEmpty ? .standardOutput : .file(try OutputFile(path, disk: PosixDisk()))
     }
 
-    /// Writes what a store has.
-    ///
-    /// - Parameter source: the store, for messages.
+    /// Exports the v2 keys of a Martlet store; `source` names the store in error messages.
     package func write(_ connection: Connection, from source: String) throws(CommandError) {
         var dump = try withStorageErrors(in: source) { () throws(StorageError) in
             try V2Dump(KeyReader(connection: connection).tree)
@@ -41,9 +39,9 @@ package enum V2Export {
         Console.printLine("wrote \(file.path): \(dump.keyCount) API v2 keys, \(size) bytes")
     }
 
-    /// Writes what the data directory of an etcd has, by way of the tables that an import makes.
+    /// Exports the v2 keys of an etcd data directory, by importing them into temporary tables first.
     ///
-    /// - Parameter logFolder: where that has its log, if not beside its database.
+    /// - Parameter logFolder: etcd's WAL directory; empty for the default location.
     package func write(ofEtcd directory: String, logFolder: String) throws(CommandError) {
         let disk = PosixDisk()
         let layout = try EtcdDirectory(directory, logFolder: logFolder, disk: disk)
@@ -54,7 +52,7 @@ package enum V2Export {
         try write(tables.openConnection(), from: directory)
     }
 
-    /// What an export for etcd says of keys that its format has no place for; nil if there are none.
+    /// A warning about v2 keys, which an export in etcd's snapshot format omits; nil if there are none.
     package static func note(onSkippedKeysIn connection: Connection) throws(StorageError) -> String?
     {
         let tables = KeyReader(connection: connection).tree

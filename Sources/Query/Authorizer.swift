@@ -1,21 +1,21 @@
-// Authorizer.swift: what a statement may touch: views and functions, and nothing else.
-// Belongs here: the rule, asked while SQLite compiles. Never here: limits on what it costs (QueryEngine.swift).
-// Source: sqlite.org/c3ref/set_authorizer.html. Whatever is not named here is refused.
+// Authorizer.swift: restricts a statement to reading views and calling functions.
+// Belongs here: the access rule that SQLite checks at compile time. Never here: resource limits (QueryEngine.swift).
+// Source: sqlite.org/c3ref/set_authorizer.html. Actions that are not explicitly allowed are denied.
 
 internal import CSQLite
 internal import Storage
 
-/// Looks at one statement while it is compiled.
+/// Authorizes one statement while SQLite compiles it.
 final class Authorizer {
     static let readOnlyMessage =
         "SQL is read-only: change keys through the etcd API, for example with etcdctl"
 
-    /// Sources without a column that is asked for: tables, or names that WITH gives.
+    /// Tables or common table expressions that are used without reading a column; `QueryEngine` checks them later.
     private(set) var sources: Set<String> = []
-    /// Why something was refused.
+    /// The reason for the first denial.
     private(set) var refusal: String?
 
-    /// Runs `body`, which compiles a statement of somebody else's.
+    /// Runs `body`, which compiles an untrusted statement, with the authorizer installed.
     func authorizing<Result>(_ connection: OpaquePointer, _ body: () -> Result) -> Result {
         sqlite3_set_authorizer(
             connection,
@@ -27,7 +27,7 @@ final class Authorizer {
                         second.map { String(cString: $0) })
                 } ? SQLITE_OK : SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
-        // What the views run for themselves is compiled later.
+        // The views compile their internal statements later, without the authorizer.
         defer { sqlite3_set_authorizer(connection, nil, nil) }
         return body()
     }
@@ -36,7 +36,7 @@ final class Authorizer {
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return true
         case SQLITE_READ:
-            // Without a name it is a subquery.
+            // A source without a name is a subquery.
             guard let name = first, !name.isEmpty, !Self.allowedTables.contains(name.lowercased()) else {
                 return true
             }
@@ -58,7 +58,7 @@ final class Authorizer {
         refusal = refusal ?? "there is no table \(name) here: .help lists the tables"
     }
 
-    /// Functions that reach outside of the statement, or that take hours on long JSON.
+    /// Functions that have effects outside the statement, or that take hours on long JSON.
     ///
     /// The member does not depend on this list: it kills a worker that crashes or runs too long.
     private static let deniedFunctions = Set(

@@ -1,15 +1,15 @@
-// MemberStatistics.swift: who fills the store, and who asks: tables of SQL from what a member counts.
-// Belongs here: their columns. Never here: counting (Server/Metrics), tables of the store alone (Views.swift).
+// MemberStatistics.swift: SQL tables of space usage by key prefix and of traffic by client.
+// Belongs here: their columns. Never here: collecting metrics (Server/Metrics), views of the store (Views.swift).
 
 internal import Storage
 
-/// What a member knows besides its store, of the last minute or so.
+/// A member's traffic statistics for about the last minute.
 package struct MemberStatistics: Sendable {
-    /// Who asks, as far as the member can tell.
+    /// A client, identified by its address and user.
     package struct Client: Hashable, Sendable {
-        /// Without the port.
+        /// The IP address without the port.
         package let address: String
-        /// As it logged in, or as its certificate says.
+        /// The user name from the login or the client certificate.
         package let user: String
 
         package init(address: String, user: String) {
@@ -17,11 +17,11 @@ package struct MemberStatistics: Sendable {
         }
     }
 
-    /// Requests, bytes that came, bytes that went, and the microseconds that requests took.
+    /// The number of requests, bytes received, bytes sent, and total request latency in microseconds.
     package typealias Counts = SIMD4<Int64>
 
     package var clients: [Client: Counts] = [:]
-    /// The revision at the beginning of that time.
+    /// The revision at the start of the measured interval.
     package var revision: Int64 = 0
     package var seconds = 1.0
 
@@ -43,18 +43,18 @@ extension MemberStatistics {
         ),
     ]
 
-    /// Prefixes that are told apart: some 10 MB of memory.
+    /// The maximum number of distinct prefixes, which takes about 10 MB of memory.
     private static let prefixesMax = 100_000
-    /// Longer ones are counted together.
+    /// Longer prefixes are grouped under "(others)".
     private static let prefixBytesMax = 256
     private static let others = Array("(others)".utf8)
     /// Keys whose sizes are read in one pass over the values: 16 MiB of memory.
     private static let batchKeysMax = 1 << 20
 
-    /// Adds the tables to a connection that has the views.
+    /// Adds the statistics tables to a connection that already has the views.
     ///
-    /// - Parameter sql: what is to be asked. Only a question about prefixes is worth a pass over all keys; in SQL, it
-    ///   would sort them in memory.
+    /// - Parameter sql: the query. `prefixes` needs a scan of all keys, so it is filled only if the query mentions it;
+    ///   the grouping is done in Swift, because SQL would sort all keys in memory.
     func add(to connection: Connection, for sql: String) throws(StorageError) {
         for table in Self.tables {
             try connection.execute(
@@ -75,7 +75,7 @@ extension MemberStatistics {
     }
 
     private func addPrefixes(to connection: Connection) throws(StorageError) {
-        // Of each: keys, bytes, and changes of late.
+        // Per prefix: keys, bytes, and recent writes.
         var sums: [SIMD4<Int64>] = []
         var indexes: [[UInt8]: Int] = [:]
         func index(of key: UnsafeRawBufferPointer) -> Int {

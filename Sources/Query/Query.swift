@@ -11,18 +11,18 @@ protocol QueryExecution: AnyObject {
     func next() throws(QueryFailure) -> [UInt8]?
 }
 
-/// What the queries of one member share.
+/// The concurrency slots and settings that a member's queries share.
 package final class QuerySlots: Sendable {
     fileprivate let taken = Atomic<Int>(0)
     fileprivate let makeWorker: (@Sendable () -> any QueryWorker)?
     fileprivate let statistics: @Sendable () -> MemberStatistics
-    /// What SQLite may allocate for one query.
+    /// The maximum memory that SQLite may allocate for one query.
     package let memoryBytesMax: Int
 
     /// - Parameters:
     ///   - makeWorker: returns a worker that is not started yet. Without it SQL runs unisolated on the calling thread,
     ///     which is meant for the simulator and for tests.
-    ///   - statistics: called on the threads that read.
+    ///   - statistics: called on the threads that run queries.
     package init(
         makeWorker: (@Sendable () -> any QueryWorker)? = nil,
         memoryBytesMax: Int = Query.memoryBytesMax,
@@ -42,9 +42,9 @@ package final class QuerySlots: Sendable {
 package final class Query: @unchecked Sendable {
     // @unchecked Sendable: its owner requests one message at a time; `stop` and `pinsTooMuchMemory` use only constants.
 
-    /// Queries that a member runs at one time.
+    /// The maximum number of concurrent queries per member.
     package static let openMax = 4
-    /// What SQLite may allocate for one query: sorting and grouping happen in memory.
+    /// The default SQLite memory limit for one query; sorting and grouping happen in memory.
     package static let memoryBytesMax = 64 << 20
     /// The maximum size of a response message, which holds whole rows.
     static let partBytesMax = 64 << 20
@@ -58,7 +58,7 @@ package final class Query: @unchecked Sendable {
     private var execution: (any QueryExecution)?
     /// Whether `next` has returned nil; the worker and the slot are released by then.
     package private(set) var isFinished = false
-    /// Why there are no more messages; nil as long as there are, and after the last if all went well.
+    /// The error that ended the query; nil while it runs and after it succeeds.
     package private(set) var failure: QueryFailure?
 
     /// Takes a slot and pins the committed state, which is the state that the query will read.
@@ -94,7 +94,7 @@ package final class Query: @unchecked Sendable {
         worker?.kill()
     }
 
-    /// Whether its pinned state keeps too many page versions in memory; any thread.
+    /// Whether the pinned state keeps too many page versions in memory; callable from any thread.
     package func pinsTooMuchMemory() -> Bool {
         pages.isTooOld
     }
@@ -130,17 +130,17 @@ package final class Query: @unchecked Sendable {
 }
 
 extension Query {
-    /// What SQL may read, for people.
+    /// The tables that queries may read, with descriptions for the help text.
     package static let tables: [(name: String, summary: String, columns: [String])] =
         View.all.map { ($0.name, $0.summary, $0.columns.map(\.name)) } + MemberStatistics.tables
 
-    /// Reads the rows of table `kine` from a store that lies in a file of plain SQLite.
+    /// A SELECT that produces the rows of the view `kine` from a store in a plain SQLite file.
     package static let kineRows =
         "SELECT \(View.kine.columns.map(\.expression).joined(separator: ", ")) FROM \(View.kine.source)"
 
-    /// Whether a text ends where a statement does, and not within a name, a text or a comment.
+    /// Whether `sql` ends where a statement could, rather than inside a quoted name, a string or a comment.
     package static func endsAtStatementBoundary(_ sql: String) -> Bool { sqlite3_complete(sql + ";") != 0 }
 
-    /// Whether a text ends with the semicolon of a statement.
+    /// Whether `sql` ends with a semicolon that terminates a statement.
     package static func isComplete(_ sql: String) -> Bool { sqlite3_complete(sql) != 0 }
 }

@@ -11,7 +11,7 @@ internal import Storage
 ///
 /// A statement can crash SQLite or never return, so a server runs this only in a worker process.
 final class QueryEngine: QueryExecution {
-    /// The part of the memory limit that caches pages: a scan needs few of them twice.
+    /// SQLite's page cache gets only an eighth of the memory limit, because a scan rarely rereads a page.
     private var cacheKiB: Int { job.memoryBytesMax / 8 / 1024 }
     /// A response message is sent once it has this many bytes.
     private static let partBytes = 32 << 10
@@ -27,7 +27,7 @@ final class QueryEngine: QueryExecution {
     private let allowance: MemoryAllowance
     private let shouldContinue: () -> Bool
     private var connection: Connection?
-    /// What the views decode values with.
+    /// Provides the SQL functions with which the views decode stored values.
     private var values: StoredValueSQL?
     private var statement: OpaquePointer?
     private var sql: String { job.sql }
@@ -97,7 +97,7 @@ final class QueryEngine: QueryExecution {
 // MARK: preparing
 
 extension QueryEngine {
-    /// Opens the state and compiles the statement.
+    /// Opens a connection to the pinned state and compiles the statement.
     private func begin() throws(QueryFailure) {
         let connection: Connection
         do throws(StorageError) {
@@ -107,8 +107,8 @@ extension QueryEngine {
             ViewModule.add(to: connection.handle)
             Functions.add(to: connection.handle)
             applyLimits(connection.handle)
-            // Keys are bytes: upper and lower case differ, and only then can LIKE use their index. SQLite declares a
-            // virtual table when it is first named, which the authorizer would take for a change.
+            // Keys are bytes, so LIKE is case-sensitive, which also lets it use the key index. Name each virtual table
+            // now: SQLite declares it on first use, which the authorizer would reject as a write.
             try connection.execute(
                 """
                 PRAGMA temp_store = MEMORY; PRAGMA cache_size = -\(cacheKiB); PRAGMA case_sensitive_like = ON; \
@@ -142,7 +142,7 @@ extension QueryEngine {
                 var rest: UnsafePointer<CChar>?
                 let code = sqlite3_prepare_v3(connection, text, -1, 0, &statement, &rest)
                 guard code == SQLITE_OK else { return (code, true) }
-                // Comments and blanks are no statement.
+                // Trailing comments and whitespace do not count as a second statement.
                 var second: OpaquePointer?
                 let next = sqlite3_prepare_v3(connection, rest, -1, 0, &second, nil)
                 defer { sqlite3_finalize(second) }
@@ -157,15 +157,15 @@ extension QueryEngine {
             authorizer.refuse(table: name)
         }
         if let refusal = authorizer.refusal { throw .refused(refusal) }
-        // This one only shows the program.
+        // An EXPLAIN statement only lists its bytecode and reads no table.
         if statement != nil, sqlite3_stmt_isexplain(statement) == 0 {
             try checkProgram(on: connection)
         }
     }
 
-    /// Whether a name is that of a table which SQLite makes up when it is asked for, as pragma_table_info.
+    /// Whether a name refers to a built-in virtual table, such as pragma_table_info.
     private func isBuiltIn(_ name: String, _ connection: OpaquePointer) -> Bool {
-        // Stored tables are found in the program; WITH may give their names to others.
+        // Leave stored tables to `checkProgram`: a common table expression may reuse their names.
         guard
             sqlite3_table_column_metadata(connection, nil, name, nil, nil, nil, nil, nil, nil)
                 != SQLITE_OK
@@ -176,9 +176,9 @@ extension QueryEngine {
             == SQLITE_OK
     }
 
-    /// Refuses a program that opens a stored table: SQLite does not ask the authorizer about each column of a join.
+    /// Rejects bytecode that opens a stored table, because SQLite does not authorize every column of a join.
     ///
-    /// The views open them in programs of their own.
+    /// The views read the stored tables through separate statements.
     private func checkProgram(on connection: OpaquePointer) throws(QueryFailure) {
         var program: OpaquePointer?
         defer { sqlite3_finalize(program) }
@@ -187,7 +187,7 @@ extension QueryEngine {
         while true {
             code = sqlite3_step(program)
             guard code == SQLITE_ROW else { break }
-            // Of each step: its place, its name, and three numbers, whose last is the database: 0 has what is stored.
+            // EXPLAIN's columns are addr, opcode, p1, p2, p3. Here p3 is the database; 0 has the stored tables.
             let step = sqlite3_column_text(program, 1).map { String(cString: $0) } ?? ""
             if ["OpenRead", "OpenWrite", "ReopenIdx"].contains(step),
                 sqlite3_column_int(program, 4) == 0
@@ -198,7 +198,6 @@ extension QueryEngine {
         guard code == SQLITE_DONE else { throw failure(code) }
     }
 
-    /// What a result code stands for.
     private func failure(_ code: Int32) -> QueryFailure {
         if let failure = pages.failure { return failure }
         switch code & 0xff {

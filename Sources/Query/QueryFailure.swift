@@ -7,22 +7,21 @@ package import Storage
 package enum QueryFailure: Error, Equatable {
     /// SQLite rejects the statement, or the statement does more than read the views.
     case refused(String)
-    /// It exceeds a limit.
     case limitExceeded(String)
-    /// All slots of the member are taken.
+    /// All of the member's query slots are in use.
     case tooMany
-    /// It was cancelled.
+    /// The query was canceled.
     case stopped
-    /// Its worker died or violated the protocol.
+    /// The worker died or violated the protocol.
     case crashed(String)
-    /// No worker can run it on this member now.
+    /// No worker is available on this member now.
     case unavailable(String)
     case store(StorageError)
 
-    /// Bytes of a reason that are shown; SQLite quotes whole values in some errors.
+    /// The maximum length of an error text; SQLite quotes whole values in some errors.
     private static let reasonBytesMax = 1024
 
-    /// An error text that may quote stored bytes, as one line of bounded length.
+    /// Escapes and truncates an error text, which may quote stored bytes, into one line.
     static func reason(_ bytes: UnsafeRawBufferPointer) -> String {
         let shown = UnsafeRawBufferPointer(rebasing: bytes.prefix(reasonBytesMax))
         return String(decoding: ReadableText.of(shown, keepsLines: false), as: UTF8.self)

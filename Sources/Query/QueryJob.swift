@@ -6,7 +6,7 @@ internal import Etcd
 /// The input of one query.
 struct QueryJob {
     var sql = ""
-    /// Pages of the pinned state.
+    /// The number of pages in the pinned state.
     var pageCount: UInt32 = 0
     var memoryBytesMax = Query.memoryBytesMax
     var statistics = MemberStatistics()

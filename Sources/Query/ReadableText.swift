@@ -1,12 +1,10 @@
 // ReadableText.swift: any bytes as text that stays text, on a terminal and in a file.
 // Belongs here: which bytes are written as \xNN. Never here: quotes of JSON and CSV (Commands/Shell).
 
-/// Bytes as people read them.
 package enum ReadableText {
-    /// The bytes, with \xNN for what is no UTF-8, and for what would not stand there as a character but steer a
-    /// terminal or turn the text behind it round.
+    /// Escapes invalid UTF-8, control characters and bidirectional formatting characters as \xNN.
     ///
-    /// - Parameter keepsLines: whether ends of lines and tabs stay what they are.
+    /// - Parameter keepsLines: true to leave line breaks and tabs unescaped.
     package static func of(_ bytes: UnsafeRawBufferPointer, keepsLines: Bool) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(bytes.count)
@@ -35,14 +33,14 @@ package enum ReadableText {
         }
     }
 
-    /// A byte in two digits.
+    /// A byte as two hexadecimal digits.
     package static func hexadecimal(_ byte: UInt8) -> String {
         (byte < 16 ? "0" : "") + String(byte, radix: 16)
     }
 
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
-        // Control characters; directions of writing; separators of lines and paragraphs.
+        // Control characters, bidirectional formatting characters, line and paragraph separators.
         case 0..<0x20, 0x7f...0x9f, 0x200e, 0x200f, 0x2028...0x202e, 0x2066...0x2069: true
         default: false
         }

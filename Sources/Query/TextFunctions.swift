@@ -1,7 +1,6 @@
-// TextFunctions.swift: instr, replace and trim in time that grows with the text.
-// Belongs here: functions of SQLite that are done anew. Never here: those that SQLite lacks (Functions.swift).
-// Source: sqlite.org/lang_corefunc.html. SQLite's own compare each place with all of the second argument, which takes
-// hours for long ones.
+// TextFunctions.swift: versions of instr, replace and trim that run in time linear in the text.
+// Belongs here: replacements for SQLite's built-in functions. Never here: additional functions (Functions.swift).
+// Source: sqlite.org/lang_corefunc.html. The built-in versions are quadratic and can take hours on long arguments.
 
 internal import CSQLite
 internal import Glibc
@@ -9,10 +8,10 @@ internal import Glibc
 extension Functions {
     private typealias Values = UnsafeMutablePointer<OpaquePointer?>
 
-    /// So many bytes may be looked for.
+    /// The maximum length of the second argument, which bounds the work per byte of text.
     private static let needleBytesMax: Int32 = 1000
 
-    /// Puts them in the place of SQLite's own.
+    /// Overrides SQLite's built-in functions on a connection.
     static func addTextFunctions(to connection: OpaquePointer) {
         let flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC
         var codes = [
@@ -23,7 +22,7 @@ extension Functions {
                 connection, "replace", 3, flags, nil,
                 { context, _, values in Functions.replace(context, values) }, nil, nil, nil),
         ]
-        // A bit for each end.
+        // Bit 0 trims the left end, bit 1 the right end.
         for (name, ends) in [("ltrim", 1), ("rtrim", 2), ("trim", 3)] {
             codes.append(
                 sqlite3_create_function_v2(
@@ -35,7 +34,7 @@ extension Functions {
 
     private static func find(_ context: OpaquePointer?, _ values: Values?) {
         guard let values, validateArguments(context, values, 2) else { return }
-        // Bytes are counted in bytes, all else in characters.
+        // The position is in bytes if both arguments are blobs, and in characters otherwise.
         let isBytes = (0..<2).allSatisfy { sqlite3_value_type(values[$0]) == SQLITE_BLOB }
         let text = bytes(values[0])
         guard let offset = firstOffset(of: bytes(values[1]), in: text) else {
@@ -49,7 +48,7 @@ extension Functions {
         guard let values, validateArguments(context, values, 3) else { return }
         let (part, replacement) = (bytes(values[1]), bytes(values[2]))
         guard !part.isEmpty else { return sqlite3_result_value(context, values[0]) }
-        // It knows how long a text may be, and its memory counts as SQLite's.
+        // sqlite3_str enforces the length limit, and its memory counts toward SQLite's limit.
         let result = sqlite3_str_new(sqlite3_context_db_handle(context))
         func append(_ bytes: UnsafeRawBufferPointer) {
             guard let start = bytes.baseAddress else { return }
@@ -91,12 +90,12 @@ extension Functions {
         setResult(UnsafeRawBufferPointer(rebasing: text), to: context)
     }
 
-    /// Whether there is something to do: with NULL the answer is NULL.
+    /// Returns false if an argument is NULL, which makes the result NULL, or the second is too long, which is an error.
     private static func validateArguments(_ context: OpaquePointer?, _ values: Values, _ count: Int) -> Bool {
         guard (0..<count).allSatisfy({ sqlite3_value_type(values[$0]) != SQLITE_NULL }) else {
             return false
         }
-        // A number has few digits, and has to stay one until its type was asked for.
+        // Skip numbers: they are short, and sqlite3_value_bytes would convert them to text.
         let type = sqlite3_value_type(values[1])
         guard type == SQLITE_TEXT || type == SQLITE_BLOB,
             sqlite3_value_bytes(values[1]) > needleBytesMax
@@ -106,10 +105,9 @@ extension Functions {
         return false
     }
 
-    /// Whether a character of UTF-8 begins with this byte.
+    /// Whether this byte starts a UTF-8 character.
     private static func isLeadByte(_ byte: UInt8) -> Bool { byte & 0xc0 != 0x80 }
 
-    /// Where a part first stands in a text.
     private static func firstOffset(
         of part: UnsafeRawBufferPointer, in text: UnsafeRawBufferPointer
     ) -> Int? {

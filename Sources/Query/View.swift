@@ -1,27 +1,26 @@
-// View.swift: a table that SQL may read, in terms of the stored ones.
-// Belongs here: what a view is made of, and the statement that reads a part of it. Never here: which there are
-// (Views.swift), how SQLite asks for it (ViewModule.swift).
-// The stored tables have keys as blobs and revisions with a shift: no plain view of SQLite would use their indexes for
-// what people type.
+// View.swift: a table that queries may read, defined over the stored tables.
+// Belongs here: the parts of a view and the SELECT that reads it. Never here: the list of views (Views.swift), the
+// virtual table interface (ViewModule.swift).
+// Keys are stored as blobs and revisions are packed, so a plain SQL view would not use the indexes for typical queries.
 
 internal import Storage
 
 /// A table that SQL may read.
 struct View: Sendable {
-    /// How a condition on a column becomes one that an index of the stored tables serves.
+    /// How a condition on a column is translated so that it uses an index of the stored tables.
     enum IndexLookup: Sendable {
-        /// On a key, whose bytes count.
+        /// Compares the key as a blob.
         case key
-        /// On a revision, by the packed one of this name.
+        /// Compares a revision, using the named column of packed revisions.
         case revision(String)
-        /// On a number of this name, which has to be equal.
+        /// Tests the given integer expression for equality.
         case number(String)
     }
 
     struct Column: Sendable {
         let name: String
         let type: String
-        /// The same of the stored tables.
+        /// The SQL expression that computes the column from the stored tables.
         let expression: String
         let lookup: IndexLookup?
         /// A table that older releases do not create; without it the column is NULL.
@@ -36,7 +35,7 @@ struct View: Sendable {
         }
     }
 
-    /// A condition that SQLite passes to a view.
+    /// A WHERE constraint that SQLite pushes down to a view.
     struct Condition {
         let column: Int
         let comparison: String
@@ -44,21 +43,21 @@ struct View: Sendable {
 
     let name: String
     let summary: String
-    /// FROM, with the names that the expressions use.
+    /// The FROM clause, with the aliases that the column expressions use.
     let source: String
-    /// What every row has to be.
+    /// A WHERE condition that applies to every row.
     var filter = "1"
-    /// A number that no other row has.
+    /// An expression that is unique per row.
     let rowID: String
-    /// The first column has this order, and rows can be had in it.
+    /// The ORDER BY expression that sorts rows by the first column.
     let order: String
-    /// Whether its rows are changes: those of a key are found along their chain, for the history has no index of keys.
+    /// Whether rows are changes; the history has no key index, so a key's changes are found through `prev` links.
     var isHistory = false
     let columns: [Column]
 
-    /// The statement that reads some columns of the rows for which conditions hold, whose operands are its parameters.
+    /// Builds the SELECT for the rows that satisfy `conditions`, whose operands become its parameters.
     ///
-    /// - Parameter columnMask: a bit for each column; the others are NULL, and cost nothing.
+    /// - Parameter columnMask: one bit per requested column; the other columns are NULL and are not computed.
     func statement(_ columnMask: UInt64, where conditions: [Condition], _ direction: String?) -> String
     {
         let expressions = columns.enumerated().map { index, column in
@@ -71,7 +70,7 @@ struct View: Sendable {
             switch columns[condition.column].lookup {
             case .key: keys.append("c.key \(condition.comparison) CAST(\(operand) AS BLOB)")
             case .revision(let name):
-                // A few rows more than asked for: SQLite looks at them once more.
+                // The bounds are inclusive and may match extra rows; SQLite rechecks the condition.
                 if !condition.comparison.hasPrefix("<") {
                     terms.append("\(name) >= \(operand) * \(Self.unit)")
                 }
@@ -88,10 +87,10 @@ struct View: Sendable {
             + (direction.map { " ORDER BY \(order) \($0)" } ?? "")
     }
 
-    /// Packed revisions that one revision may have.
+    /// The number of packed revisions per main revision.
     private static let unit = PackedRevision(main: 1).rawValue
 
-    /// The condition that a change is one of the keys for which all of `keys` hold.
+    /// A SQL condition that selects all changes of the keys that satisfy every condition in `keys`.
     private static func changes(of keys: [String]) -> String {
         """
         l.rev IN (WITH RECURSIVE chain(rev) AS (\

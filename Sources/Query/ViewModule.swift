@@ -1,18 +1,18 @@
-// ViewModule.swift: views as SQLite's virtual tables.
-// Belongs here: SQLite's calls, and which conditions a view is asked to look after. Never here: the statements that
-// read the store (View.swift).
-// Source: sqlite.org/vtab.html: a module without xCreate has one table of its own name.
+// ViewModule.swift: exposes the views as SQLite virtual tables.
+// Belongs here: SQLite's callbacks and constraint pushdown. Never here: the statements that read the store
+// (View.swift).
+// Source: sqlite.org/vtab.html: a module without xCreate is an eponymous virtual table.
 
 internal import CSQLite
 internal import Glibc
 
-/// What stands in the memory that SQLite passes around for a table.
+/// The state of a virtual table; SQLite sees it as a `sqlite3_vtab`.
 private struct OpenView {
     var base = sqlite3_vtab()
     let view: View
     let connection: OpaquePointer?
 
-    /// A bit for each column that the store has the tables for.
+    /// A bit mask of the columns whose underlying tables exist in this store.
     var availableColumns: UInt64 {
         view.columns.enumerated().reduce(.max) { mask, item in
             guard let table = item.element.neededTable else { return mask }
@@ -28,7 +28,7 @@ private struct OpenView {
     }
 }
 
-/// The same for a place in it: a statement on the stored tables, which SQLite may begin anew with other operands.
+/// A virtual table cursor: a statement on the stored tables, which SQLite may restart with new operands.
 private struct Cursor {
     var base = sqlite3_vtab_cursor()
     let connection: OpaquePointer?
@@ -86,9 +86,9 @@ enum ViewModule {
         }
     }
 
-    /// One table for all views; it is never freed, as SQLite keeps pointing to it.
+    /// The method table that all views share; never freed, because SQLite keeps a pointer to it.
     private struct Methods: @unchecked Sendable {
-        // @unchecked Sendable: written once while it is made, only read afterwards.
+        // @unchecked Sendable: written once during initialization, and only read afterward.
         let pointer: UnsafeMutablePointer<sqlite3_module>
     }
 
@@ -146,7 +146,7 @@ enum ViewModule {
         methods.xNext = { Cursor.of($0).pointee.next() }
         methods.xEof = { Cursor.of($0).pointee.isAtEnd ? 1 : 0 }
         methods.xColumn = { cursor, context, column in
-            // The first one is the row's number.
+            // Column 0 of the statement is the row ID.
             sqlite3_result_value(
                 context, sqlite3_column_value(Cursor.of(cursor).pointee.statement, column + 1))
             return SQLITE_OK
@@ -159,7 +159,7 @@ enum ViewModule {
 
     // MARK: planning
 
-    /// Says which conditions the view looks after, what that is worth, and by which statement.
+    /// Implements xBestIndex: chooses the constraints to push down, estimates the cost and builds the statement.
     private static func plan(_ open: OpenView, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>)
         -> Int32
     {
@@ -169,13 +169,13 @@ enum ViewModule {
             if case .key = view.columns[condition.column].lookup { true } else { false }
         }
         let hasKey = conditions.contains { isOnKey($0.1) && $0.1.comparison == "=" }
-        // Changes of some revisions are read faster than those of many keys.
+        // Scanning a revision range is faster than following the history of every key in a key range.
         if view.isHistory, !hasKey, conditions.contains(where: { !isOnKey($0.1) }) {
             conditions.removeAll { isOnKey($0.1) }
         }
         for (index, (constraintIndex, condition)) in conditions.enumerated() {
             indexInfo.pointee.aConstraintUsage[constraintIndex].argvIndex = Int32(index + 1)
-            // A text and a blob of the same bytes are the same key, other than for SQLite.
+            // Skip SQLite's recheck: it treats a text and a blob as different even if their bytes are equal.
             if isOnKey(condition) { indexInfo.pointee.aConstraintUsage[constraintIndex].omit = 1 }
         }
         var direction: String?
@@ -183,7 +183,7 @@ enum ViewModule {
             direction = indexInfo.pointee.aOrderBy[0].desc == 0 ? "ASC" : "DESC"
             indexInfo.pointee.orderByConsumed = 1
         }
-        // A guess, by which SQLite chooses the order in which it joins.
+        // A rough estimate, which SQLite uses to choose the join order.
         let isExact = conditions.contains { $0.1.comparison == "=" }
         indexInfo.pointee.estimatedRows = isExact ? 10 : conditions.isEmpty ? 1_000_000 : 10_000
         indexInfo.pointee.estimatedCost = Double(indexInfo.pointee.estimatedRows) * 2
@@ -196,13 +196,13 @@ enum ViewModule {
         return SQLITE_OK
     }
 
-    /// The conditions that the view can look after, with their places among all.
+    /// The constraints that the view can evaluate, each with its index in `aConstraint`.
     private static func conditions(
         on view: View, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>
     ) -> [(Int, View.Condition)] {
         (0..<Int(indexInfo.pointee.nConstraint)).compactMap { constraintIndex in
             let constraint = indexInfo.pointee.aConstraint[constraintIndex]
-            // Stored keys are ordered by their bytes.
+            // Stored keys are ordered bytewise, so only the BINARY collation can be pushed down.
             guard constraint.usable != 0, constraint.iColumn >= 0, let comparison = comparisonOperator(constraint.op),
                 let lookup = view.columns[Int(constraint.iColumn)].lookup,
                 strcmp(sqlite3_vtab_collation(indexInfo, Int32(constraintIndex)), "BINARY") == 0
@@ -212,7 +212,7 @@ enum ViewModule {
         }
     }
 
-    /// LIKE and GLOB come as these, too, if their pattern begins with a text.
+    /// The SQL operator for a constraint; LIKE and GLOB with a literal prefix also arrive as range constraints.
     private static func comparisonOperator(_ code: UInt8) -> String? {
         switch Int32(code) {
         case SQLITE_INDEX_CONSTRAINT_EQ: "="

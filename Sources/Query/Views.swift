@@ -1,11 +1,10 @@
-// Views.swift: the tables that SQL may read, as Documentation/Shell.md has them.
+// Views.swift: the tables that queries may read, as described in Documentation/Shell.md.
 // Belongs here: their columns in terms of the stored tables. Never here: how they are read (ViewModule.swift).
 // Source: Storage/MVCC/Schema.swift; table `kine` as k8s-dqlite and kine have it, for queries that were written for it.
 
 internal import Storage
 
 extension View {
-    /// All that read the store.
     static let all = [keys, history, leases, members, kine]
 
     private static let bias = Schema.versionBias
@@ -22,7 +21,7 @@ extension View {
             Column("create_revision", "INTEGER", "c.crev"),
             Column("mod_revision", "INTEGER", main("c.rev"), by: .revision("c.rev")),
             Column("version", "INTEGER", "c.ver - \(bias)"),
-            // The index has only rows with a lease.
+            // Repeat the condition of the partial index, which has only rows with a lease.
             Column(
                 "lease", "INTEGER", "nullif(c.lease, 0)", by: .number("c.lease <> 0 AND c.lease")),
             Column("size", "INTEGER", size),
@@ -83,7 +82,7 @@ extension View {
             Column("deleted", "INTEGER", "l.ver = \(bias)"),
             Column(
                 "create_revision", "INTEGER", "CASE l.ver WHEN \(bias + 1) THEN 0 ELSE l.crev END"),
-            // The row in which kine notes how far it has compacted is asked for that.
+            // kine's clients read the compacted revision from this column of the row `compact_rev_key`.
             Column(
                 "prev_revision", "INTEGER",
                 """
@@ -98,7 +97,7 @@ extension View {
                 "(SELECT \(StoredValueSQL.value("val")) FROM log WHERE rev = l.prev)"),
         ])
 
-    /// The revision in a packed one.
+    /// A SQL expression that extracts the main revision from a packed revision.
     private static func main(_ packed: String) -> String {
         "\(packed) >> \(PackedRevision.subBits)"
     }

@@ -1,52 +1,52 @@
-// Configuration.swift: what is fixed for the life of a node, and what it starts from.
+// Configuration.swift: the settings of a node and its initial state.
 // Belongs here: settings and the restored state. Never here: bounds (Limits.swift).
 // Source: Raft paper §9.3 (timing); thesis §6.4.1, §9.6 (check-quorum, pre-vote).
 
-/// What is fixed for the life of a node.
+/// The settings of a node, which are fixed for its lifetime.
 public struct Configuration: Sendable {
-    /// This member.
+    /// The ID of this member.
     public var id: MemberID
 
-    /// Fixes every random choice of the node; to differ between members, best between starts too.
+    /// Seeds all random choices of the node; must differ between members, and ideally between restarts.
     public var seed: UInt64
 
     /// The shortest time without a leader before a member campaigns, in ticks.
     public var electionTimeoutTicks = 10
 
-    /// How many different timeouts are drawn from, starting with the shortest.
+    /// The number of possible randomized timeouts, counting up from `electionTimeoutTicks`.
     public var electionJitterTicks = 10
 
     /// The time between two heartbeats of a leader, in ticks.
     public var heartbeatTicks = 1
 
-    /// Ask whether an election could be won before disturbing the cluster with a new term.
+    /// Whether a member checks that it could win an election before it increments its term (pre-vote).
     public var preVote = true
 
-    /// A leader that hears from no quorum for a timeout steps down; members hold to a live leader.
+    /// Whether a leader steps down without a quorum, and members with a live leader ignore vote requests.
     public var checkQuorum = true
 
-    /// How long a leader, or the quorum of one, may be silent before it is suspected to be gone, in ticks.
+    /// The ticks without a message after which a follower suspects its leader, or a leader its quorum.
     ///
-    /// Members that all miss their leader then replace it, and a leader that misses its quorum resigns. Nil leaves both
-    /// to the election timeout. Needs `preVote` and `checkQuorum`.
+    /// A quorum that suspects its leader replaces it, and a leader that suspects its quorum steps down. Nil leaves both
+    /// to the election timeout. Requires `preVote` and `checkQuorum`.
     public var suspicionTicks: Int?
 
-    /// A detector that decides the timeouts in place of the settings above; nil for the built-in one that they select.
+    /// A custom detector that overrides the timeouts above; nil for the built-in detector that they select.
     ///
     /// `electionTimeoutTicks` then still bounds a leadership transfer, and `electionJitterTicks` is the number of steps
     /// into which the detector's jitter is divided.
     public var failureDetector: (any FailureDetector)?
 
-    /// A sole voter campaigns at the first tick: there is nobody to wait for.
+    /// Whether a sole voter campaigns at the first tick instead of waiting for the election timeout.
     public var soleVoterCampaignsAtFirstTick = true
 
-    /// The bounds.
+    /// Limits on memory use and message sizes.
     public var limits = Limits()
 
-    /// Walk the whole log after every step to check it; for tests and simulation only.
+    /// Checks the whole log after every step; for tests and simulation only.
     package var checksWholeLog = false
 
-    /// Settings for a member, the rest at their defaults.
+    /// Creates a configuration with default settings.
     public init(id: MemberID, seed: UInt64) {
         self.id = id
         self.seed = seed
@@ -71,32 +71,31 @@ public struct Configuration: Sendable {
     }
 }
 
-/// What a node knows at its start: read from the disk, or empty for a new one.
+/// The initial state of a node: read from disk, or empty for a new member.
 public struct Restored: Sendable {
     /// Term, vote and commit as last saved.
     public var hardState = HardState()
 
-    /// The last entry that is no longer in the log on disk; zero if none was ever dropped.
+    /// The index of the last entry that was compacted out of the log on disk; zero if none was.
     public var compactedThrough = LogIndex.zero
 
     /// The entry just before `entries`, at or after `compactedThrough`, at or before `applied`.
     public var base = EntryID.zero
 
-    /// The end of the log on disk, in order and without gaps; at least all that is not applied.
+    /// A contiguous suffix of the log on disk that includes at least all unapplied entries.
     public var entries: [Entry] = []
 
-    /// How far the state machine has come.
+    /// The index of the last entry that the state machine has applied.
     public var applied = LogIndex.zero
 
-    /// The configuration as of `applied`; what `entries` change after it takes effect at once.
+    /// The configuration as of `applied`; later changes in `entries` take effect immediately.
     ///
-    /// Empty on a new member that has yet to be told by a leader. Members that found a cluster
-    /// together start with the same one.
+    /// Empty on a joining member, which learns it from the leader. All initial members start with the same one.
     public var membership: Membership
 
-    /// A new member's state; set the fields to restore an old one.
+    /// Creates the state of a new member; set the other fields to restore an existing member.
     public init(membership: Membership) { self.membership = membership }
 
-    /// A new member's state, in a cluster of voters alone.
+    /// Creates the state of a new member in a cluster without learners.
     public init(voters: [MemberID]) { self.init(membership: Membership(voters: voters)) }
 }

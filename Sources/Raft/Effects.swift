@@ -1,147 +1,142 @@
-// Effects.swift: everything a step asks of its caller.
-// Belongs here: the duties, and what each may wait for. Never here: how they come about (RaftNode).
+// Effects.swift: the actions that the caller must perform after a step.
+// Belongs here: the actions and their ordering constraints. Never here: producing them (RaftNode).
 // Source: Docs.docc/Raft.md is the contract in full; thesis §10.2.1 for the two lists of messages.
 
-/// Everything a step asks of its caller.
+/// The actions that the caller must perform after a step.
 ///
-/// What to write (`truncateAfter`, then `append`, with `save`) belongs to one atomic write.
+/// `truncateAfter`, then `append`, together with `save`, must be persisted as one atomic write.
 public struct Effects: Equatable, Sendable {
-    /// Term, vote and commit to write with this save, when they changed.
-    ///
-    /// A change of the commit index alone never asks for a save.
+    /// The term, vote and commit index to persist, if they changed; a new commit index alone never causes a save.
     public var save: HardState?
 
-    /// Entries after this place are to be removed from the log on disk, before `append` is written.
+    /// Remove the entries after this index from the log on disk, before writing `append`.
     public var truncateAfter: LogIndex?
 
     /// Entries to write at the end of the log on disk.
     public var append: [Entry] = []
 
-    /// The newest save asked for so far; that of this step when `needsSave`.
+    /// The number of the latest requested save, which is this step's save if `needsSave`.
     ///
-    /// Hand it to `.saved` when that save, and all before it, have reached the disk.
+    /// Pass it to `.saved` when that save and all earlier ones are durable.
     public var saveNumber = SaveNumber.restored
 
-    /// Messages that may leave at once, without waiting for any save.
+    /// Messages to send immediately, without waiting for a save.
     public var sendNow: [Message] = []
 
-    /// Messages that may leave only once `saveNumber` has reached the disk.
-    ///
-    /// It may be an earlier step's save: then this step itself has nothing to write.
+    /// Messages to send only once `saveNumber` is durable, even if that save is from an earlier step.
     public var sendAfterSave: [Message] = []
 
     /// Entries newly known to be committed, to be applied in order.
     ///
-    /// Need not be on this member's own disk yet; a checkpoint has to wait for that.
+    /// They may not be on this member's disk yet; a checkpoint must wait until they are.
     public var committed: Range<LogIndex>?
 
-    /// Reads that may be answered once their index is applied.
+    /// Reads that may be served once their index is applied.
     public var readStates: [ReadState] = []
 
-    /// Reads that got no index; to be asked again with a fresh context.
+    /// Reads that got no read index; retry them with a new context.
     public var readsFailed: [ReadContext] = []
 
-    /// Who leads has changed.
+    /// The change of leader in this step, if any.
     public var leadership: LeadershipChange?
 
-    /// What became of the `.propose` or `.proposeMembership` of this step.
+    /// The outcome of this step's `.propose` or `.proposeMembership`.
     public var proposal: ProposalOutcome?
 
-    /// Entries to be read from the log on disk for members that lag; answered by `.loaded`.
+    /// Entries to read from the log on disk for lagging members; return them with `.loaded`.
     public var needEntries: [EntriesRequest] = []
 
-    /// Members that need older entries than the log on disk has; they are told so by message.
+    /// Members that need entries which are already compacted; the node sends them a snapshot offer.
     ///
-    /// Repeated once per heartbeat as long as it is so.
+    /// Repeated once per heartbeat while the condition holds.
     public var needSnapshot: [MemberID] = []
 
-    /// The leader's word that this member can catch up by a snapshot only.
+    /// The leader's notice that this member can catch up only from a snapshot.
     ///
-    /// Repeated once per heartbeat as long as it is so; answered by `.installed`.
+    /// Repeated once per heartbeat while the condition holds; report the installed snapshot with `.installed`.
     public var snapshotOffered: SnapshotOffer?
 
-    /// The configuration now in force, when it is another than before the step.
+    /// The current configuration, if this step changed it.
     ///
-    /// In force as soon as it is in the log, committed or not; a cut of the log takes it back.
+    /// A configuration takes effect when it is appended, committed or not; truncating the log reverts it.
     public var membership: Membership?
 
-    /// A leader may propose to leave the joint configuration: `.proposeMembership` of
-    /// `RaftNode.membership.left`.
+    /// Whether the leader may now leave the joint configuration, by proposing `RaftNode.membership.left`.
     ///
-    /// Repeated once per heartbeat until that is in the log.
+    /// Repeated once per heartbeat until that proposal is in the log.
     public var mayLeaveJoint = false
 
-    /// Why leadership was not handed over; that it was is seen by `leadership`.
+    /// Why a leadership transfer failed; success is reported through `leadership`.
     public var transfer: TransferOutcome?
 
-    /// Members of which this one heard nothing for so long that it leads no more.
+    /// The members whose missing responses made this leader step down.
     ///
-    /// They may hear it, and wait for more: break the connections with them, for that needs no answer, and tells them
-    /// at once (`Input.peerDisconnected`).
+    /// They may still receive its messages. Close the connections to them: that needs no response and notifies them
+    /// immediately (`Input.peerDisconnected`).
     public var unresponsive: [MemberID] = []
 
-    /// Asks for nothing.
+    /// Creates empty effects.
     public init() {}
 
-    /// Whether this step asks for a save of its own, `saveNumber`.
+    /// Whether this step requests a new save, numbered `saveNumber`.
     public var needsSave: Bool { save != nil || truncateAfter != nil || !append.isEmpty }
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 public enum ProposalOutcome: Equatable, Sendable {
-    /// In the leader's log from `first` on; committed only if the entry committed there has this ID.
+    /// Appended to the leader's log starting at `first`; it is committed only if that index commits with this ID.
     case accepted(first: EntryID)
-    /// Not in the log, and never will be.
+    /// The proposal was not appended and will never be committed.
     case rejected(ProposalRejection)
 }
 
-/// Why a proposal was not taken.
+/// Why a proposal was rejected.
 public enum ProposalRejection: Equatable, Sendable {
-    /// This member does not lead; `leader` does, if known.
+    /// This member is not the leader; `leader` is, if known.
     case notLeader(leader: MemberID?)
-    /// Too many bytes wait for a quorum (`Limits.uncommittedBytesMax`).
+    /// Too many bytes are uncommitted (`Limits.uncommittedBytesMax`).
     case tooMuchUncommitted
-    /// Too many bytes wait for the state machine (`Limits.unappliedBytesMax`).
+    /// Too many bytes are committed but not applied (`Limits.unappliedBytesMax`).
     case tooMuchUnapplied
-    /// Leadership is being handed over; ask the new leader, or again after `.aborted`.
+    /// A leadership transfer is in progress; retry on the new leader, or here after `.aborted`.
     case transferUnderway(to: MemberID)
-    /// A change of the members is not committed yet, or has to leave its joint phase first.
+    /// An earlier membership change is uncommitted or still in its joint phase.
     case membershipChangeUnderway
-    /// The configuration can't follow the one in force.
+    /// The proposed configuration cannot follow the current one.
     case invalidMembership(Membership.Problem)
     /// No entry of the leader's own term is committed yet: a change might overlap an older one.
     case leaderHasNotCommitted
 }
 
-/// Why leadership was not handed over.
+/// Why a leadership transfer failed.
 public enum TransferOutcome: Equatable, Sendable {
-    /// Not even tried.
+    /// The transfer was not started.
     case refused(TransferRefusal)
-    /// The member did not take over in time; proposals are taken again.
+    /// The target did not become leader in time; proposals are accepted again.
     case aborted(to: MemberID)
 }
 
-/// Why leadership can't be handed to a member.
+/// Why a leadership transfer cannot start.
 public enum TransferRefusal: Equatable, Sendable {
-    /// This member does not lead; `leader` does, if known.
+    /// This member is not the leader; `leader` is, if known.
     case notLeader(leader: MemberID?)
-    /// The member leads already.
+    /// The target is already the leader.
     case leadsAlready
-    /// The member is not a voter, or will not be one when the joint phase ends.
+    /// The target is not a voter, or will not be one when the joint phase ends.
     case notVoter
-    /// The member was not heard from lately.
+    /// The target has not responded recently.
     case notActive
-    /// Leadership is being handed to another member.
+    /// A transfer to another member is in progress.
     case transferUnderway(to: MemberID)
 }
 
-/// A change of who leads, as this member knows it.
+/// A change of leader, as seen by this member.
 public enum LeadershipChange: Equatable, Sendable {
-    /// This member leads from now on; its no-op is in the log.
+    /// This member became the leader and has appended its no-op entry.
     case becameLeader(Term)
-    /// This member no longer leads; what it proposed and is not committed may yet be, or be lost.
+    /// This member is no longer the leader; its uncommitted proposals may still commit, or be lost.
     case steppedDown(term: Term, leader: MemberID?)
-    /// Another member leads in this term, or nobody is known to.
+    /// Another member is the leader in this term, or the leader is unknown (nil).
     case leaderKnown(term: Term, leader: MemberID?)
 }
 
@@ -149,7 +144,7 @@ public enum LeadershipChange: Equatable, Sendable {
 public struct ReadState: Equatable, Sendable {
     /// The context of `.readIndex`.
     public var context: ReadContext
-    /// The read sees everything it must once this index is applied.
+    /// The read may be served once this index is applied.
     public var index: LogIndex
 
     /// Pairs a context with its index.
@@ -159,11 +154,11 @@ public struct ReadState: Equatable, Sendable {
     }
 }
 
-/// What a member that lags has to fetch by other means than the log.
+/// A notice that a lagging member must fetch a snapshot, because the entries it needs are compacted.
 public struct SnapshotOffer: Equatable, Sendable {
-    /// The leader, which may be asked for the snapshot as well as any other member.
+    /// The leader that made the offer; the snapshot may be fetched from any member.
     public var from: MemberID
-    /// The least entry that the snapshot must include for the log to go on behind it.
+    /// The minimum index that the snapshot must include for log replication to resume after it.
     public var reaching: LogIndex
 
     /// Makes an offer.
@@ -173,16 +168,15 @@ public struct SnapshotOffer: Equatable, Sendable {
     }
 }
 
-/// Entries that a lagging member needs and the core no longer holds.
+/// A request for entries that a lagging member needs and `RaftNode` no longer holds in memory.
 public struct EntriesRequest: Equatable, Sendable {
-    /// The member that needs them.
+    /// The member that needs the entries.
     public var member: MemberID
-    /// The first entry needed; the ID of the one before it goes into `.loaded(_, after:, for:)`,
-    /// also where the log on disk has the ID only.
+    /// The first entry needed; pass its predecessor's ID to `.loaded(_:after:for:)`, even if that entry is compacted.
     public var from: LogIndex
-    /// The last entry that may be sent: from the next on, the core has them itself.
+    /// The last entry to load; the node has the later ones in memory.
     public var through: LogIndex
-    /// Stop before more than this many bytes, but send one entry at least.
+    /// The size limit in bytes; load at least one entry even if it is larger.
     public var bytesMax: Int
 
     /// Makes a request.

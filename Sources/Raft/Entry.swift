@@ -1,29 +1,29 @@
 // Entry.swift: one record of the replicated log.
-// Belongs here: the record. Never here: what its payload means (the caller's business).
+// Belongs here: the record. Never here: the meaning of its payload, which the caller defines.
 // Source: Raft paper §5.3; the no-op is that of §8.
 
 /// One record of the replicated log.
 public struct Entry: Equatable, Sendable {
-    /// What an entry is for.
+    /// The type of an entry.
     public enum Kind: UInt8, Sendable {
-        /// Carries what the caller proposed.
+        /// Carries a payload that the caller proposed.
         case normal = 0
-        /// Opens a leader's term, with no payload.
+        /// The empty first entry of a leader's term.
         case noop = 1
-        /// Changes the members; replicated as any other entry.
+        /// Changes the membership; replicated like any other entry.
         case membership = 2
     }
 
-    /// What every entry counts for in the bounds besides its payload, in bytes.
+    /// The bytes that each entry counts toward `Limits` in addition to its payload.
     public static let overheadBytes = 32
 
-    /// The term and the place.
+    /// The entry's term and index.
     public let id: EntryID
 
-    /// What it is for.
+    /// The entry's type.
     public let kind: Kind
 
-    /// Bytes that the core never looks at nor copies; copies of the entry share them.
+    /// Opaque bytes, which `RaftNode` does not copy; copies of the entry share them.
     public let payload: [UInt8]
 
     /// Makes an entry.
@@ -33,6 +33,6 @@ public struct Entry: Equatable, Sendable {
         self.payload = payload
     }
 
-    /// What the entry counts for in every bound, in bytes.
+    /// The size that the entry counts toward `Limits`, in bytes.
     public var byteCount: Int { payload.count + Entry.overheadBytes }
 }

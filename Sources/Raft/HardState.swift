@@ -1,21 +1,21 @@
-// HardState.swift: what a member must still know after a crash, besides its log.
+// HardState.swift: the state that a member persists besides its log.
 // Belongs here: the record. Never here: when it changes (RaftNode+Election.swift, RaftNode+Follower.swift).
 // Source: Raft paper figure 2, "Persistent state on all servers".
 
-/// What a member must still know after a crash, besides its log.
+/// The state that a member persists besides its log.
 public struct HardState: Equatable, Sendable {
-    /// The latest term the member has seen; never falls.
+    /// The latest term the member has seen; never decreases.
     public var term: Term
 
     /// The candidate the member voted for in `term`, if any; set once in a term.
     public var vote: MemberID?
 
-    /// A place known to be committed; may lag behind the truth, never ahead of it.
+    /// An index that is known to be committed; it may lag behind the actual commit index.
     ///
     /// It lets a restarted member serve what it knew to be committed; safety does not need it.
     public var commit: LogIndex
 
-    /// Makes a record; the default is that of a member which never ran.
+    /// Creates a hard state; the defaults are those of a new member.
     public init(term: Term = .zero, vote: MemberID? = nil, commit: LogIndex = .zero) {
         self.term = term
         self.vote = vote

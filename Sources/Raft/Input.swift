@@ -1,44 +1,43 @@
-// Input.swift: everything that can happen to a node.
-// Belongs here: the events. Never here: what they cause (RaftNode.swift), what is owed (Effects.swift).
+// Input.swift: the events that drive a node.
+// Belongs here: the events. Never here: handling them (RaftNode.swift), the resulting actions (Effects.swift).
 
-/// Everything that can happen to a node.
+/// An event that drives a node.
 public enum Input: Equatable, Sendable {
-    /// One tick of the caller's clock passed; timeouts are counted in these.
+    /// One tick of the caller's clock has passed; all timeouts are counted in ticks.
     case tick
-    /// Campaign at once instead of when the timeout ends.
+    /// Campaign immediately, without waiting for the election timeout.
     case campaign
-    /// A message came; the caller has checked who sent it.
+    /// A message arrived; the caller has authenticated its sender.
     case received(Message)
-    /// Put these payloads into the log, in this order and without anything between them.
+    /// Append these payloads to the log as consecutive entries.
     case propose([[UInt8]])
-    /// Change the members to this configuration, the next one that may follow the one in force.
+    /// Change to this configuration, which must be a valid successor of the current one.
     ///
-    /// The payload is the caller's own: it goes into the same entry, behind the configuration.
+    /// The caller's opaque payload is stored in the same entry, after the configuration.
     case proposeMembership(Membership, payload: [UInt8])
-    /// Hand leadership to a voter, which has first to be brought up to date.
+    /// Transfer leadership to a voter, after bringing its log up to date.
     case transferLeadership(to: MemberID)
-    /// The disk has finished this save and every earlier one.
+    /// This save and all earlier ones are durable.
     case saved(SaveNumber)
-    /// Ask which index a linearizable read must wait for.
+    /// Request the index that a linearizable read must wait for.
     ///
-    /// `mayWait` if other members are about to ask a leader too: it then sends no heartbeats for the read,
-    /// but takes their next questions for the acknowledgement. The caller hands in `.hurryReads` if that
-    /// takes too long.
+    /// Set `mayWait` if followers are about to request read indexes too: the leader then sends no heartbeats, and
+    /// counts their next requests as acknowledgments. Send `.hurryReads` if that takes too long.
     case readIndex(ReadContext, mayWait: Bool = false)
-    /// Send heartbeats for the reads that wait for other members' questions.
+    /// Send heartbeats now for the reads that were requested with `mayWait`.
     case hurryReads
-    /// The leader of a term told of a round by another way than a message of the core.
+    /// The leader of this term announced a read round outside of Raft messages.
     case heard(ReadRound, in: Term)
-    /// The state machine has taken in every entry up to here.
+    /// The state machine has applied all entries through this index.
     case applied(through: LogIndex)
-    /// The caller's log on disk no longer has the entries up to here; they were applied before.
+    /// The caller removed the entries through this index, all of them applied, from its log on disk.
     case compacted(through: LogIndex)
-    /// The answer to `Effects.needEntries`: entries following `after`; empty if they can't be had.
+    /// The response to `Effects.needEntries`: the entries that follow `after`; empty if they are unavailable.
     case loaded([Entry], after: EntryID, for: MemberID)
-    /// State machine and log on disk were replaced by a snapshot and an empty log behind it.
+    /// A snapshot replaced the state machine, and the log on disk is now empty.
     ///
-    /// Only if `RaftNode.needsSnapshot` of it was true, with no other input since.
+    /// Valid only if `RaftNode.needsSnapshot` returned true for this snapshot, with no other input since.
     case installed(snapshot: EntryID, membership: Membership)
-    /// The connection to this member broke: a hint that it may be gone.
+    /// The connection to this member broke, which hints that it may have failed.
     case peerDisconnected(MemberID)
 }

@@ -1,5 +1,5 @@
-// Limits.swift: every bound of the core, and the sum that justifies it.
-// Belongs here: the numbers. Never here: what happens at the bound (where it is checked).
+// Limits.swift: the limits of a Raft node and the memory use that they imply.
+// Belongs here: the numbers. Never here: enforcing them, which is done where each limit is checked.
 
 /// The bounds of what a node holds and sends, in bytes unless the name says otherwise.
 ///
@@ -7,9 +7,9 @@
 /// entries, each bound exceeded by one proposal at most, and per member `inflightAppendsMax` small
 /// records. With the defaults that is 144 MiB, reached only if disk and state machine both stall.
 public struct Limits: Equatable, Sendable {
-    /// Entries in one append message; one entry is always sent, however large.
+    /// The entry bytes in one append message; one entry is always sent, however large.
     ///
-    /// 1 MiB is 10 ms of a gigabit link: enough to keep it busy, little enough to lose.
+    /// 1 MiB takes 10 ms on a gigabit link: enough to keep the link busy, and cheap to resend.
     public var appendBytesMax = 1 << 20
 
     /// Bytes sent to a member and not yet acknowledged: 16 full messages.
@@ -18,22 +18,20 @@ public struct Limits: Equatable, Sendable {
     /// Messages sent to a member and not yet acknowledged.
     public var inflightAppendsMax = 256
 
-    /// Bytes proposed and not yet committed; beyond it proposals are rejected.
+    /// Bytes proposed and not yet committed; above this limit, proposals are rejected.
     public var uncommittedBytesMax = 64 << 20
 
-    /// Bytes committed and not yet applied; beyond it proposals are rejected and appends dropped.
+    /// Bytes committed and not yet applied; above this limit, proposals are rejected and appends are dropped.
     public var unappliedBytesMax = 64 << 20
 
-    /// Applied entries kept for members that lag a little: the full window of one.
+    /// Bytes of applied entries kept in memory for slightly lagging members: one full in-flight window.
     ///
-    /// A sole voter keeps none; what a member lacks beyond this is read from disk.
+    /// A sole voter keeps none. Older entries are read from disk.
     public var retainedBytesMax = 16 << 20
 
-    /// Reads waiting for a round of heartbeats; beyond it they fail at once.
-    ///
-    /// 40 bytes each.
+    /// The number of reads (40 bytes each) that may wait for a heartbeat round; further reads fail immediately.
     public var pendingReadsMax = 16_384
 
-    /// The defaults above.
+    /// Creates the default limits.
     public init() {}
 }

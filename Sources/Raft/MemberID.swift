@@ -1,8 +1,8 @@
-// MemberID.swift: who takes part.
-// Belongs here: the type. Never here: addresses (Transport), who votes (Quorum/).
+// MemberID.swift: the identifier of a member.
+// Belongs here: the type. Never here: addresses (Transport), quorums (Quorum/).
 // Source: Raft paper §5.2.
 
-/// The number of a member of the cluster; never used again for another one.
+/// The ID of a cluster member; never reused for another member.
 public struct MemberID: Hashable, Comparable, Sendable {
     /// The number as it is stored and sent.
     public let rawValue: UInt64
@@ -10,7 +10,7 @@ public struct MemberID: Hashable, Comparable, Sendable {
     /// Makes an ID from its stored number.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// Any fixed order, so that members are always visited in the same one.
+    /// Orders IDs numerically, so that members are always visited in the same order.
     public static func < (left: MemberID, right: MemberID) -> Bool {
         left.rawValue < right.rawValue
     }

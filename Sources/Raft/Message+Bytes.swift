@@ -1,16 +1,14 @@
-// Message+Bytes.swift: messages as bytes, and back, for callers that have no encoding of their own.
-// Belongs here: the format. Never here: which number says what (MessageFields.swift).
-// Protobuf's format with numbers of our own: fields that a later version adds are passed over.
+// Message+Bytes.swift: a default message encoding, for callers that have none of their own.
+// Belongs here: the wire format. Never here: the meaning of the fields (MessageFields.swift).
+// The format is protobuf with these field numbers; unknown fields from later versions are skipped.
 //
 //   1 kind  2 from  3 to  4 term  5 index  6 index's term  7 commit  8 entries  9 flag  10 number  11 round
 //   entry: 1 term  2 kind  3 payload
 //
-// Martlet's members send each other the same fields, by RaftMessageCodec.swift, from the buffers of their connections.
+// Martlet's members exchange the same fields, but use RaftMessageCodec.swift to work directly on connection buffers.
 
 extension Message {
-    /// The message as bytes, for whatever carries them.
-    ///
-    /// They neither say how long they are nor prove who sent them: both are the connection's business.
+    /// The encoded message; the transport must add framing and authenticate the sender.
     public var encoded: [UInt8] {
         let fields = MessageFields(self)
         var writer = FieldWriter()
@@ -28,10 +26,10 @@ extension Message {
         return writer.bytes
     }
 
-    /// Reads what `encoded` has written, also that of another version.
+    /// Decodes the output of `encoded`, from this or another version.
     ///
-    /// Nil if the bytes are no message, one of a kind that only a later version knows, or one that no honest member
-    /// sends. Messages may be lost, so the caller may pass over such bytes.
+    /// Returns nil if the bytes are malformed, have an unknown kind, or hold values that no correct member sends. Raft
+    /// tolerates message loss, so the caller may drop such bytes.
     public init?(encoded bytes: [UInt8]) {
         do throws(MalformedMessage) {
             guard let message = try Self.read(bytes) else { return nil }
@@ -69,10 +67,9 @@ extension Message {
     }
 }
 
-/// Bytes that are no message.
 private struct MalformedMessage: Error {}
 
-/// An entry of an append, as it came.
+/// The raw fields of an entry in an append message.
 private struct EncodedEntry {
     var term: UInt64 = 0
     var kind: UInt64 = 0
@@ -91,7 +88,7 @@ private struct EncodedEntry {
     }
 }
 
-/// Appends fields; those that are 0 are left out.
+/// Writes protobuf fields, omitting integers that are 0.
 private struct FieldWriter {
     private(set) var bytes: [UInt8] = []
 
@@ -125,13 +122,13 @@ private struct FieldWriter {
     }
 }
 
-/// Takes fields off the front of bytes.
+/// Reads protobuf fields.
 private struct FieldReader {
     struct Field {
         enum Content {
             case value(UInt64)
             case bytes(ArraySlice<UInt8>)
-            /// Of a width that no field of this version has.
+            /// A fixed-width value, which no field of this version uses.
             case other
         }
 
@@ -157,7 +154,6 @@ private struct FieldReader {
 
     init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
 
-    /// The next field; nil at the end.
     mutating func next() throws(MalformedMessage) -> Field? {
         guard !rest.isEmpty else { return nil }
         let tag = try varint()

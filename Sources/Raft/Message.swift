@@ -1,19 +1,19 @@
-// Message.swift: what members say to each other.
-// Belongs here: the messages and what each promises. Never here: bytes on wires (Transport).
+// Message.swift: the Raft messages that members exchange.
+// Belongs here: the messages and their guarantees. Never here: wire encoding (Transport).
 // Source: Raft paper figure 2; thesis §3.10 (transfer), §6.4 (reads) and §9.6 (pre-vote).
 
-/// One message from a member to another.
+/// A Raft message from one member to another.
 public struct Message: Equatable, Sendable {
-    /// Who says it.
+    /// The sender.
     public var from: MemberID
 
-    /// Whom it is for.
+    /// The recipient.
     public var to: MemberID
 
-    /// The sender's term; for a pre-vote request, and the grant of one, the term it would begin.
+    /// The sender's term; in a pre-vote request or grant, the term that the candidate would start.
     public var term: Term
 
-    /// What is said.
+    /// The message's type and contents.
     public var body: Body
 
     /// Makes a message.
@@ -24,61 +24,60 @@ public struct Message: Equatable, Sendable {
         self.body = body
     }
 
-    /// What is said.
+    /// The type and contents of a message.
     public enum Body: Equatable, Sendable {
-        /// Would you vote for me? Binds nobody. `last` is the end of the sender's log.
+        /// Asks, without commitment, whether the recipient would vote for the sender, whose log ends with `last`.
         case preVoteRequest(last: EntryID)
-        /// The answer to a pre-vote request.
+        /// The response to a pre-vote request.
         case preVoteAnswer(granted: Bool)
-        /// Vote for me. `last` is the end of the sender's log.
+        /// Requests a vote for the sender, whose log ends with `last`.
         ///
-        /// `isTransfer` if the leader itself asked the sender to campaign, so that holding to a live
-        /// leader is no reason to refuse.
+        /// `isTransfer` means that the leader asked the sender to campaign, so members with a live leader may vote too.
         case voteRequest(last: EntryID, isTransfer: Bool = false)
-        /// The answer to a vote request, sent when the vote is on the disk.
+        /// The response to a vote request, sent once the vote is durable.
         case voteAnswer(granted: Bool)
-        /// The leader's entries after `previous`, and how far the log is committed.
+        /// The leader's entries after `previous`, and its commit index.
         case append(previous: EntryID, entries: [Entry], commit: LogIndex)
-        /// The leader's entry `last` is committed; it was sent before. Wants no answer.
+        /// Announces that the previously sent entry `last` is committed; needs no response.
         ///
-        /// Whoever has no entry like it lost something on the way, and gets that again, with the news of the commit.
+        /// A follower that lacks this entry has lost a message; the leader will resend the entry with the commit index.
         case committed(last: EntryID)
-        /// The sender's log equals the leader's through `match`, and is on the disk that far.
+        /// The sender's log matches the leader's through `match`, and is durable that far.
         case appendAccepted(match: LogIndex)
-        /// The sender has no entry like `previous`.
+        /// The sender has no entry that matches `previous`.
         ///
-        /// `hint` is its last entry that is neither later nor of a higher term: nothing above it can
-        /// match, so the leader need not try it.
+        /// `hint` is its last entry with no higher index or term than `previous`; the leader can skip all later
+        /// entries.
         case appendRejected(previous: LogIndex, hint: EntryID)
-        /// I am the leader. `commit` is committed and within what the receiver acknowledged.
+        /// A leader's heartbeat; `commit` never exceeds the index that the recipient has acknowledged.
         ///
-        /// One whose round is zero wants no answer.
+        /// A heartbeat with round zero needs no response.
         case heartbeat(commit: LogIndex, round: ReadRound)
-        /// You were the leader to me when I got the heartbeat of `round`.
+        /// Confirms that the sender followed this leader when it received the heartbeat of `round`.
         ///
-        /// One whose round is zero answers none, and says only that its sender lives.
+        /// With round zero, the message is an unsolicited keepalive.
         case heartbeatAnswer(round: ReadRound)
         /// A member asks the leader for a read index.
         ///
-        /// `heard` is the newest round it has heard of in this term: to the leader, an acknowledgement of it.
+        /// `heard` acknowledges the newest read round that the sender has seen in this term.
         case readIndexRequest(context: ReadContext, heard: ReadRound = .zero)
-        /// The leader's answer; nil when it could not confirm that it leads.
+        /// The leader's response; `index` is nil if it could not confirm its leadership.
         ///
-        /// `round` is one that waits to be heard of, if any.
+        /// `round`, if not zero, is a pending read round for the recipient to acknowledge in its next request.
         case readIndexAnswer(context: ReadContext, index: LogIndex?, round: ReadRound = .zero)
         /// The leader asks the receiver, which has its whole log, to campaign at once.
         case timeoutNow
-        /// The leader's log on disk begins after `last`, which is committed: unless the receiver
-        /// has that entry, it needs a snapshot that reaches it.
+        /// The leader has compacted its log through the committed entry `last`; a recipient without it needs a
+        /// snapshot.
         case snapshotOffer(last: EntryID)
     }
 }
 
 extension Message {
-    /// Whether one that was to leave for the same member just before this is not worth sending any more.
+    /// Whether this message makes an unsent earlier message to the same member redundant.
     ///
-    /// It may always be lost; here next to nothing is lost with it. Large entries take their time: the news of a commit
-    /// then goes before them.
+    /// Dropping a message is always safe. A commit notice is kept ahead of an append above 16 KiB, which would delay
+    /// it.
     public func supersedes(_ earlier: Message) -> Bool {
         guard to == earlier.to, from == earlier.from, term == earlier.term else { return false }
         return switch (earlier.body, body) {

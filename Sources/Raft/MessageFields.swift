@@ -1,10 +1,10 @@
-// MessageFields.swift: a message as plain numbers, for encodings.
-// Belongs here: which number says what, for each kind of message. Never here: bytes (Message+Bytes.swift, and
+// MessageFields.swift: a message as flat integer fields, shared by the encodings.
+// Belongs here: the meaning of each field for each kind of message. Never here: bytes (Message+Bytes.swift, and
 // RaftMessageCodec.swift for connections between Martlet's members).
 
-/// The flat form of a message: which fields count is a matter of its kind.
+/// The flat form of a message; `kind` determines which fields are used.
 package struct MessageFields: Hashable, Sendable {
-    /// The kinds of messages; numbers are never used again for another.
+    /// The message kinds; a number is never reused for another kind.
     package enum Kind: UInt64 {
         case preVoteRequest = 1
         case preVoteAnswer
@@ -21,7 +21,7 @@ package struct MessageFields: Hashable, Sendable {
         case snapshotOffer
     }
 
-    /// A `Kind`, or one that only a later version knows.
+    /// The raw value of a `Kind`, or an unknown value from a later version.
     package var kind: UInt64 = 0
     package var from: UInt64 = 0
     package var to: UInt64 = 0
@@ -31,7 +31,7 @@ package struct MessageFields: Hashable, Sendable {
     package var commit: UInt64 = 0
     package var flag = false
     package var number: UInt64 = 0
-    /// Of a question for a read index, and of its answer; other members' versions may not send it.
+    /// The read round in a read index request or response; other versions may omit it.
     package var round: UInt64 = 0
 
     package init() {}
@@ -40,7 +40,7 @@ package struct MessageFields: Hashable, Sendable {
 // MARK: from a message
 
 extension MessageFields {
-    /// The fields of a message; an append's entries go beside them.
+    /// Flattens a message; the entries of an append are encoded separately.
     package init(_ message: Message) {
         from = message.from.rawValue
         to = message.to.rawValue
@@ -52,7 +52,7 @@ extension MessageFields {
         case .voteAnswer(let granted): set(.voteAnswer, flag: granted)
         case .append(let previous, _, let commit): set(.append, previous, commit: commit)
         case .committed(let last):
-            // An append without entries that need not be answered: a release that knows no flag answers it.
+            // An empty append with a "no response needed" flag; a release that ignores the flag just responds.
             set(.append, last, commit: last.index, flag: true)
         case .appendAccepted(let match):
             set(.appendAccepted, EntryID(term: .zero, index: match))
@@ -89,14 +89,12 @@ extension MessageFields {
 // MARK: to a message
 
 extension MessageFields {
-    /// Terms, places and rounds beyond this come from nobody honest; counting on from them would trap.
+    /// No correct member sends a larger term, index or round; incrementing one could overflow and trap.
     package static let countMax = UInt64.max >> 1
 
-    /// The message; nil if it is of a kind this version does not know, or can't be an honest member's.
+    /// Builds the message; nil if its kind is unknown or its values are out of range.
     ///
-    /// - Parameters:
-    ///   - entryCount: how many entries came with the fields.
-    ///   - entry: makes the one at a place, from 0, by `entry(at:term:kind:payload:)`.
+    /// - Parameter entry: builds the entry at a position in `0..<entryCount`, using `entry(at:term:kind:payload:)`.
     package func message(entryCount: Int, entry: (Int) -> Entry?) -> Message? {
         guard let kind = Kind(rawValue: kind), isCountable(kind),
             let body = body(kind, entryCount, entry)
@@ -104,7 +102,7 @@ extension MessageFields {
         return Message(from: MemberID(from), to: MemberID(to), term: Term(term), body: body)
     }
 
-    /// An entry, whose index is not sent: entries follow `previous` without a gap.
+    /// Builds an entry; its index is not sent, because entries follow `previous` without gaps.
     package func entry(at position: Int, term: UInt64, kind: UInt64, payload: [UInt8]) -> Entry? {
         guard term <= Self.countMax, let number = UInt8(exactly: kind),
             let kind = Entry.Kind(rawValue: number)
@@ -121,7 +119,7 @@ extension MessageFields {
                 .appendAccepted, .readIndexRequest, .readIndexAnswer, .timeoutNow, .snapshotOffer:
                 false
             }
-        // The bound is all bits but the highest: one of them is beyond it if all together are.
+        // `countMax` has every bit set but the top one, so checking the OR of all values checks each.
         let all = term | index | indexTerm | commit | round | (isNumberCounted ? number : 0)
         return all <= Self.countMax
     }

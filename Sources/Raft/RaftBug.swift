@@ -1,9 +1,8 @@
-// RaftBug.swift: mistakes in the consensus core that the simulator plants, to see whether it finds them.
-// Belongs here: their names. Never here: what each does, which stands where it is planted.
-// Only simulation builds have any of it.
+// RaftBug.swift: bugs that the simulator plants in Raft, to test that its checkers find them; simulation builds only.
+// Belongs here: the names of the bugs. Never here: their code, which is at the site of each bug.
 
 #if SIMULATION
-    /// A mistake in the consensus core.
+    /// A planted bug in Raft.
     package enum RaftBug: String, CaseIterable, Sendable {
         /// An entry of an older term commits by counting copies alone (paper figure 8).
         case oldTermCommit
@@ -11,46 +10,46 @@
         case commitByMinority
         /// One voter fewer than a quorum is enough to be elected.
         case electedByMinority
-        /// A leader answers a read index without asking whether it still leads.
+        /// A leader responds to a read index request without confirming its leadership.
         case readWithoutQuorum
-        /// A member votes for whoever asks, as often as they ask.
+        /// A member votes for several candidates in one term.
         case votesTwice
         /// A member votes without comparing logs (paper section 5.4.1).
         case votesForShorterLog
-        /// A follower acknowledges entries before they are on its disk.
+        /// A follower acknowledges entries before they are durable.
         case acknowledgedBeforeSave
-        /// A follower commits its own entries that the leader has not matched.
+        /// A follower commits entries that are not known to match the leader's log.
         case commitPastMatch
-        /// An entry that conflicts with the leader's stays.
+        /// A follower keeps an entry that conflicts with the leader's.
         case conflictKept
-        /// A heartbeat commits what the follower has not proved to have.
+        /// A heartbeat carries a commit index beyond the follower's match index.
         case heartbeatCommitsUnproven
-        /// A leader goes on counting the members from before a change.
+        /// A leader keeps using the old quorum after a membership change.
         case quorumOfOldMembers
-        /// A candidate leads before its own vote is on its disk.
+        /// A candidate becomes leader before its own vote is durable.
         case leadsBeforeOwnVote
-        /// Entries that were cut off still count as being on the disk.
+        /// Truncated entries still count as durable.
         case durableNotLowered
-        /// The vote is left out of what is saved.
+        /// The vote is omitted from the saved hard state.
         case voteNotSaved
-        /// Election timeouts are the same for all and for ever.
+        /// Election timeouts are not randomized.
         case timeoutDrawnOnce
-        /// A follower waits four times as long for a leader that is gone.
+        /// A follower's election timeout is four times too long.
         case standsLate
-        /// A follower does not heed that its connection with the leader broke.
+        /// A follower ignores the loss of its connection to the leader.
         case hintIgnored
-        /// A read joins a round of heartbeats that began before the read came.
+        /// A read joins a heartbeat round that began before the read arrived.
         case readJoinsRound
-        /// All rounds of heartbeats have the same name: an answer to an earlier one confirms later reads.
+        /// Heartbeat rounds are not told apart, so a response to an earlier round confirms later reads.
         case readContextReused
-        /// A learner's copies and votes count as a voter's do.
+        /// Learners count toward the quorum.
         case learnerCounts
-        /// A change of the members begins before the one before is committed.
+        /// A membership change begins before the previous one is committed.
         case changeUnderway
-        /// The only voter commits before its disk has the entry (etcd-io/etcd#14370).
+        /// A sole voter commits an entry before it is durable (etcd-io/etcd#14370).
         case soleVoterUnsaved
 
-        // Set before a world begins, and read by its one thread.
+        // Set before a simulated world starts, and read only by that world's single thread.
         nonisolated(unsafe) package static var planted: RaftBug?
 
         var isPlanted: Bool { Self.planted == self }

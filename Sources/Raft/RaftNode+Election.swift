@@ -1,13 +1,13 @@
 // RaftNode+Election.swift: timeouts, campaigns and votes.
-// Belongs here: how a member comes to lead, or to follow. Never here: what a leader does.
+// Belongs here: becoming candidate, leader or follower. Never here: a leader's work (RaftNode+Leader.swift).
 // Source: Raft paper §5.2, §5.4.1; thesis §9.6 (pre-vote), §6.4.1 and §4.2.3 (check-quorum).
 //
-//   follower ──campaign──▶ preCandidate ──beginElection──▶ candidate ──lead──▶ leader
-//   candidate ──campaign──▶ preCandidate ──votes that come late──▶ leader
-//   any ──follow──▶ follower
+//   follower ──campaign──▶ preCandidate ──beginElection──▶ candidate ──becomeLeader──▶ leader
+//   candidate ──campaign──▶ preCandidate ──late votes──▶ leader
+//   any ──becomeFollower──▶ follower
 
 extension RaftNode {
-    /// Takes ticks that only count, at once and at hardly any cost.
+    /// Advances the timers in constant time by several ticks in which no timer expires.
     ///
     /// - Parameter count: less than `ticksUntilDue`.
     public mutating func skip(ticks count: Int) {
@@ -26,19 +26,19 @@ extension RaftNode {
         electionElapsed += 1
         detector.observe(.ticksPassed(1))
         if case .leader = state { return tickLeader() }
-        // A leader that made us the sole voter may still have to tell others of it.
+        // Wait while a leader is known: it may still have to replicate the change that made this member sole voter.
         let campaignsAsSoleVoter =
             isSoleVoter && configuration.soleVoterCampaignsAtFirstTick && role == .follower
             && leader == nil
         let hasTimedOut = electionElapsed >= electionTimeout
         if mayCampaign, campaignsAsSoleVoter || hasTimedOut { return campaign(isAfterDisconnect: false) }
-        // One that has no vote can't ask for an election, but must not take for its leader for ever who leads
-        // no more: the next one may be a member that it does not know yet, and takes in only without a leader.
+        // A non-voter cannot campaign, but must still forget an unresponsive leader: the next leader may be a member
+        // that it does not know yet, and it accepts unknown members only while it has no leader.
         if hasTimedOut, leader != nil { return becomeFollower(nil, term: term) }
         tickSuspicion()
     }
 
-    /// Draws a new timeout, so that members which once campaigned together do not do so again.
+    /// Restarts the timer with a new random timeout, so that split votes do not repeat.
     mutating func resetElectionTimer() {
         electionElapsed = 0
         jitterDraw = Int(generator.next(below: UInt64(configuration.electionJitterTicks)))
@@ -51,12 +51,12 @@ extension RaftNode {
         if mayCampaign, role != .leader { campaign(isAfterDisconnect: false) }
     }
 
-    /// Campaigns, first asking whether that could succeed.
+    /// Starts a campaign, with a pre-vote if that is enabled.
     private mutating func campaign(isAfterDisconnect: Bool) {
         resetElectionTimer()
         guard isVoteSaved else {
-            // The disk has not even taken the last vote: a new term would only add to its queue, and make that vote
-            // void, which may be all that its candidate lacks.
+            // This member's last vote is not durable yet. A new term would lengthen the disk's queue and void that
+            // vote, which may be the only one that its candidate still needs.
             if leader != nil { becomeFollower(nil, term: term) }
             return
         }
@@ -74,14 +74,14 @@ extension RaftNode {
         sendToVoters(.preVoteRequest(last: log.last), term: term.next, afterSave: false)
     }
 
-    /// Begins a term of our own.
+    /// Starts an election in a new term.
     ///
-    /// The requests need not wait for our own vote to be saved: we do not lead, and the term has no
-    /// effect, before it is (`isVoteSaved`). But they speak of the end of our log, and so wait for
-    /// that: if a crash took the end and the term, we could campaign in the same term again with a
-    /// shorter log, and count votes that were given to the longer one.
+    /// Vote requests need not wait for this member's own vote to be saved, because it cannot become leader before that
+    /// (`isVoteSaved`). They do wait for the log to be durable, because they name its last entry. If a crash lost both
+    /// the tail and the term, the member could campaign in the same term with a shorter log, and count votes that were
+    /// granted for the longer one.
     ///
-    /// - Parameter isTransfer: whether the leader itself asked us to campaign (thesis §3.10).
+    /// - Parameter isTransfer: whether the leader requested the campaign (thesis §3.10).
     mutating func beginElection(isTransfer: Bool = false) {
         hardState.term = hardState.term.next
         hardState.vote = id
@@ -107,10 +107,10 @@ extension RaftNode {
         }
     }
 
-    /// Goes back to following.
+    /// Becomes a follower of `leader`, or of no leader if that is nil.
     ///
-    /// The timer goes on unless there was a leader: a candidate that asks in vain must not keep
-    /// others from campaigning.
+    /// The election timer restarts only if a leader was or is known, so that a candidate that cannot win does not keep
+    /// other members from campaigning.
     mutating func becomeFollower(_ leader: MemberID?, term newTerm: Term) {
         precondition(
             newTerm >= term, "term falls from \(term.rawValue) to \(newTerm.rawValue)")
@@ -123,7 +123,7 @@ extension RaftNode {
         state = .follower(leader: leader)
     }
 
-    /// Whether a live leader is known, so that an election would only disturb.
+    /// Whether the leader was heard from recently, so that an election would only be disruptive.
     var hasLiveLeader: Bool {
         leader != nil && electionElapsed < timeouts.election && !suspectsLeader
     }
@@ -142,27 +142,27 @@ extension RaftNode {
             message.term > term
             || (message.term == term && (hardState.vote == nil || hardState.vote == message.from))
         let granted = mayVote && last.isAtLeastAsUpToDate(as: log.last)
-        // Our vote would wait behind the one that the disk has yet to take, and make that one void.
+        // A new vote would queue behind the last vote, which is not durable yet, and void it.
         if granted, !isVoteSaved { return }
         if granted, suspectsLeader { grantedPreVote = (message.from, message.term) }
-        // A grant names the term it is for. A refusal names ours, for the sender to catch up.
-        // Nothing is promised, so nothing need be saved.
+        // A grant carries the proposed term; a rejection carries this member's term, so that the sender catches up. A
+        // pre-vote promises nothing, so the response need not wait for a save.
         effects.sendNow.append(
             Message(
                 from: id, to: message.from, term: granted ? message.term : term,
                 body: .preVoteAnswer(granted: granted)))
     }
 
-    /// Whether another member that a broken connection made campaign, as it did us, should go first.
+    /// Whether `other` has priority over this member when both lose the leader and campaign at the same time.
     ///
-    /// All members that lose their leader learn it at once. If all campaigned, the vote would be split,
-    /// and a timeout be lost. Only hinted attempts yield: in general the one that outranks the
-    /// others may be one that cannot win.
+    /// All followers notice a broken connection at once. If all campaigned, the vote would split and cost a timeout.
+    /// Campaigns after an ordinary election timeout do not yield, because the member with priority may be unable to
+    /// win.
     private func outranks(_ other: MemberID, last: EntryID) -> Bool {
         last == log.last ? other > id : last.isAtLeastAsUpToDate(as: log.last)
     }
 
-    /// Refuses, and asks again: the member may have still followed the leader when we asked first.
+    /// Rejects a rival's pre-vote and resends this member's, which the rival may have got while it still had a leader.
     private mutating func rejectAndResendPreVote(against message: Message) {
         reply(to: message, .preVoteAnswer(granted: false), afterSave: false)
         effects.sendNow.append(
@@ -171,11 +171,11 @@ extension RaftNode {
                 body: .preVoteRequest(last: log.last)))
     }
 
-    /// Votes, whatever our own configuration says of the sender and of us.
+    /// Handles a vote request, even if the local configuration lists the sender or this member as no voter.
     ///
-    /// The sender counts only the voters of the configuration in its log. That may be newer than
-    /// ours: a learner just made a voter may be needed before it knows (§6: servers accept
-    /// requests without regard to their own configuration).
+    /// The sender counts votes by the configuration in its own log, which may be newer: a promoted learner's vote may
+    /// be needed before it learns of its promotion (§6: servers accept requests without regard to their own
+    /// configuration).
     mutating func receiveVoteRequest(_ message: Message, last: EntryID) {
         #if SIMULATION
             if RaftBug.votesTwice.isPlanted, last.isAtLeastAsUpToDate(as: log.last) {
@@ -213,9 +213,9 @@ extension RaftNode {
         }
     }
 
-    /// Counts a vote, also one that comes after the timeout: the voter's disk may be slower than that.
+    /// Counts a vote, even after the election timeout, because the voter's disk may be slower than that timeout.
     ///
-    /// Nothing in our log has changed since we asked for it: who is sent entries in this term follows.
+    /// A late vote is still valid: the log is unchanged since the request, as an append would have ended the campaign.
     mutating func receiveVoteResponse(_ message: Message, granted: Bool) {
         switch state {
         case .candidate(var votes):
@@ -231,10 +231,10 @@ extension RaftNode {
         }
     }
 
-    /// Whether the newest vote we gave, to whomever, is on the disk.
+    /// Whether this member's latest vote, for itself or another candidate, is durable.
     var isVoteSaved: Bool { voteSave <= saves.completed }
 
-    /// Counts our own vote once it is on the disk.
+    /// Counts this candidate's own vote once it is durable.
     mutating func countOwnVote() {
         guard case .candidate(var votes) = state, isVoteSaved else { return }
         votes.record(id, granted: true)
@@ -242,10 +242,10 @@ extension RaftNode {
         decideElection()
     }
 
-    /// Leads if a quorum wants it and our own vote is on the disk.
+    /// Becomes leader once a quorum has granted its vote and this candidate's own vote is durable.
     ///
-    /// Without the second, after a crash the same voters could elect us again in the same term,
-    /// and we would give the same IDs to other entries.
+    /// If the own vote were lost in a crash, the same voters could elect this member again in the same term, and it
+    /// would reuse entry IDs for different entries.
     private mutating func decideElection() {
         #if SIMULATION
             if RaftBug.leadsBeforeOwnVote.isPlanted, case .candidate(var early) = state {
@@ -261,7 +261,7 @@ extension RaftNode {
         }
     }
 
-    /// Takes a closed connection as a hint that the leader died, or that a member needs a probe.
+    /// Handles a closed connection: a follower assumes that its leader failed, and a leader probes the member again.
     mutating func disconnect(_ member: MemberID) {
         switch state {
         case .leader:

@@ -1,4 +1,4 @@
-// RaftNode+Follower.swift: what is received, and what a follower makes of it.
+// RaftNode+Follower.swift: dispatch of received messages, and the follower's handlers.
 // Belongs here: the rules on terms for every message; appends and heartbeats. Never here: votes.
 // Source: Raft paper figure 2, "Rules for Servers" and "AppendEntries RPC"; §5.1, §5.3.
 
@@ -32,11 +32,11 @@ extension RaftNode {
         }
     }
 
-    /// Follows a term above ours (§5.1); false if the message has been dealt with.
+    /// Handles a message with a higher term (§5.1); returns false if the message needs no further processing.
     private mutating func acceptHigherTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVoteRequest(let last):
-            // The term is one that might begin; it is no reason to leave ours.
+            // A pre-vote's term is only proposed, so this member keeps its own term.
             receivePreVoteRequest(message, last: last)
             return false
         case .preVoteAnswer(granted: true):
@@ -55,7 +55,7 @@ extension RaftNode {
         return true
     }
 
-    /// Tells a sender that is behind our term about it, where that helps (§5.1).
+    /// Responds to a request with a stale term, so that the sender learns the current term (§5.1).
     private mutating func refuseLowerTerm(_ message: Message) {
         switch message.body {
         case .preVoteRequest:
@@ -67,7 +67,7 @@ extension RaftNode {
                 to: message, .appendRejected(previous: previous.index, hint: log.last),
                 afterSave: true)
         case .heartbeat:
-            // The answer bears our term, which its sender may lead by then: the round is of another one.
+            // Do not echo the old term's round: the sender may lead the current term when this response arrives.
             reply(to: message, .heartbeatAnswer(round: .zero), afterSave: false)
         case .preVoteAnswer, .voteAnswer, .committed, .appendAccepted, .appendRejected,
             .heartbeatAnswer, .readIndexRequest, .readIndexAnswer, .timeoutNow, .snapshotOffer:
@@ -79,7 +79,7 @@ extension RaftNode {
         send(body, to: message.from, term: term, afterSave: afterSave)
     }
 
-    /// Takes the sender for the leader of the current term.
+    /// Accepts `sender` as the leader of the current term.
     mutating func acceptLeader(_ sender: MemberID) {
         switch state {
         case .follower(let leader):
@@ -103,22 +103,22 @@ extension RaftNode {
 
     private mutating func receiveHeartbeat(_ message: Message, commit: LogIndex, round: ReadRound) {
         acceptLeader(message.from)
-        // Past our end it would speak of entries we acknowledged and lost; appends will bring them.
+        // A commit index past the log's end covers entries that were acknowledged and then lost; appends restore them.
         if commit <= log.last.index { commitEntries(through: commit) }
         if round != .zero { reply(to: message, .heartbeatAnswer(round: round), afterSave: false) }
     }
 
     private mutating func receiveCommitted(_ message: Message, last: EntryID) {
         acceptLeader(message.from)
-        // Logs that have one entry in common are equal up to it (§5.3), acknowledged or not.
+        // Logs that share an entry are identical up to that entry (§5.3), whether or not it was acknowledged.
         if log.term(at: last.index) == last.term { commitEntries(through: last.index) }
     }
 
-    /// The first entry that a leader's message names and this member has otherwise, though it is committed; nil if
-    /// there is none, as the leader completeness property (§5.4) promises.
+    /// Returns the first entry of an append that conflicts with an entry that this member has committed; normally nil,
+    /// by the leader completeness property (§5.4).
     ///
-    /// One that is found was committed twice: a disk lost what it had promised to keep, or was put back to an earlier
-    /// state. The caller must stop then, and not pass the message on: nothing that follows can be right for both.
+    /// A conflict means that two entries were committed at one index, because a disk lost synced data or was rolled
+    /// back. The caller must then stop without passing the message to `step`: the two histories cannot be reconciled.
     public func contradiction(in message: Message) -> EntryID? {
         guard case .append(let previous, let entries, _) = message.body, message.term >= term,
             previous.index <= commit
@@ -133,7 +133,7 @@ extension RaftNode {
         guard isContiguous(entries, after: previous, notAbove: message.term) else { return }
         acceptLeader(message.from)
         if previous.index < hardState.commit {
-            // All of this is committed, so the logs are equal at least that far.
+            // Committed entries always match the leader's, so acknowledge through the commit index.
             return reply(to: message, .appendAccepted(match: hardState.commit), afterSave: true)
         }
         #if SIMULATION
@@ -146,7 +146,7 @@ extension RaftNode {
             return reply(
                 to: message, .appendRejected(previous: previous.index, hint: hint), afterSave: true)
         }
-        // One without entries neither: its sender would take the answer for the end of this.
+        // Backpressure: drop the append, even an empty one, whose response would make the leader resume sending.
         if unappliedBytes > configuration.limits.unappliedBytesMax { return }
         store(entries)
         let match = previous.index.advanced(by: entries.count)
@@ -160,7 +160,7 @@ extension RaftNode {
         reply(to: message, .appendAccepted(match: match), afterSave: true)
     }
 
-    /// Whether entries follow `previous` and each other as in a log of that term, and can be read.
+    /// Whether the entries follow `previous` with consecutive indexes, valid terms and decodable memberships.
     private func isContiguous(_ entries: [Entry], after previous: EntryID, notAbove limit: Term) -> Bool {
         var last = previous
         for entry in entries {
@@ -173,7 +173,7 @@ extension RaftNode {
         return last.term <= limit
     }
 
-    /// Puts entries in place of what conflicts with them; what is equal stays (§5.3).
+    /// Appends entries to the log, skipping those it already has and truncating at the first conflict (§5.3).
     private mutating func store(_ entries: [Entry]) {
         for entry in entries {
             if log.term(at: entry.id.index) == entry.id.term { continue }
@@ -198,7 +198,7 @@ extension RaftNode {
         effects.truncateAfter = index
     }
 
-    /// Moves the commit index forward; never back.
+    /// Advances the commit index; a lower `index` is ignored.
     mutating func commitEntries(through index: LogIndex) {
         while hardState.commit < index {
             hardState.commit = hardState.commit.next

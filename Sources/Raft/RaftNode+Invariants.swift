@@ -1,9 +1,8 @@
-// RaftNode+Invariants.swift: what holds after every step, checked in release builds too.
+// RaftNode+Invariants.swift: invariants that are checked after every step, in release builds too.
 // Belongs here: checks. Never here: anything that changes the node.
-// Source: Raft paper figure 3, as far as one member can see it.
+// Source: Raft paper figure 3, as far as a single member can check it.
 
 extension RaftNode {
-    /// Traps if the node is not as it must be between two steps.
     func checkInvariants() {
         precondition(
             compacted <= applied, "compacted \(compacted.rawValue), applied \(applied.rawValue)")
@@ -28,7 +27,7 @@ extension RaftNode {
             log.last.term <= term, "last term \(log.last.term.rawValue), term \(term.rawValue)")
         precondition(uncommittedBytes >= 0, "uncommitted bytes \(uncommittedBytes)")
         precondition(unappliedBytes >= 0, "unapplied bytes \(unappliedBytes)")
-        // Before that the old voters may have committed without our disk.
+        // Until the membership change commits, the previous voters may commit entries that are not durable here.
         if isSoleVoter, membershipIndex <= hardState.commit {
             precondition(
                 hardState.commit <= max(saves.durable, applied),
@@ -40,7 +39,7 @@ extension RaftNode {
         checkMembers()
     }
 
-    /// Compares what the leader sends to with the configuration, and the quorum too.
+    /// Checks that the quorum and the leader's peers match the configuration.
     private func checkMembers() {
         precondition(quorum == JointQuorum(membership), "decides otherwise than by \(membership)")
         guard case .leader(let leader) = state else { return }
@@ -74,7 +73,7 @@ extension RaftNode {
         }
     }
 
-    /// Compares every counter with the log it counts.
+    /// Scans the in-memory log to check its order, the membership and the byte counters.
     private func checkWholeLog() {
         var total = 0
         var uncommitted = 0

@@ -1,9 +1,9 @@
-// RaftNode+Leader.swift: what a leader does: proposals, commit, heartbeats.
-// Belongs here: the leader's decisions. Never here: what is sent to whom (RaftNode+Replication.swift).
+// RaftNode+Leader.swift: the leader's proposals, commits and heartbeats.
+// Belongs here: the leader's decisions. Never here: building appends (RaftNode+Replication.swift).
 // Source: Raft paper §5.3, §5.4.2 (figure 8), §8 (no-op); thesis §6.2 (check-quorum).
 
 extension RaftNode {
-    /// Becomes the leader of the current term; the caller has seen to it that the vote is won.
+    /// Becomes the leader of the current term; the election must already be won.
     mutating func becomeLeader() {
         precondition(hardState.vote == id, "leads term \(term.rawValue) without its own vote")
         resetElectionTimer()
@@ -14,7 +14,7 @@ extension RaftNode {
                     member: member, next: log.last.index.next, limits: configuration.limits))
         }
         state = .leader(LeaderState(peers: peers))
-        // Entries of older terms commit only under one of our own (§5.4.2), so here is one (§8).
+        // Entries of older terms commit only with an entry of the current term (§5.4.2), so append a no-op (§8).
         appendAsLeader(kind: .noop, payload: [])
         sendAppendsToAll(evenIfEmpty: true)
     }
@@ -31,11 +31,11 @@ extension RaftNode {
         sendAppendsToAll(evenIfEmpty: false)
     }
 
-    /// Why no proposal of any kind is taken at the moment.
+    /// The reason why every proposal is currently rejected; nil if proposals are accepted.
     var proposalRejection: ProposalRejection? {
         guard case .leader(let leader) = state else { return .notLeader(leader: leader) }
         if let transfer = leader.transfer { return .transferUnderway(to: transfer.target) }
-        // At the bound, not beyond the sum: so one proposal of any size passes when nothing waits.
+        // The new proposal's size is not counted, so a proposal of any size is accepted when the backlog is empty.
         if uncommittedBytes >= configuration.limits.uncommittedBytesMax {
             return .tooMuchUncommitted
         }
@@ -84,10 +84,10 @@ extension RaftNode {
         voter == id || peers.contains { $0.member == voter && $0.isActive }
     }
 
-    /// The last entry that a quorum has on its disks, if our own has everything through `durable`.
+    /// The highest index that is durable on a quorum, assuming that the leader's log is durable through `durable`.
     ///
-    /// Our own disk counts as any other voter's: the quorum may do without it (thesis §10.2.1), and
-    /// has to when we are no voter any more (§6).
+    /// The leader counts like any other voter: a quorum need not include it (thesis §10.2.1), and cannot once the
+    /// leader is removed from the voters (§6).
     func quorumIndex(withOwn durable: LogIndex) -> LogIndex {
         guard case .leader(let leader) = state else { return .zero }
         return quorum.quorumValue(
@@ -98,7 +98,7 @@ extension RaftNode {
             }, ifNoVoters: LogIndex.zero)
     }
 
-    /// Commits what a quorum has on its disks, if it is of our own term (§5.4.2), and tells the others.
+    /// Commits the highest current-term entry that is durable on a quorum (§5.4.2), and notifies the followers.
     mutating func advanceCommit() {
         guard case .leader = state else { return }
         let index = quorumIndex(withOwn: saves.durable)
@@ -119,11 +119,11 @@ extension RaftNode {
         guard endsChange else { return }
         dropRemovedPeers()
         stepDownIfRemoved()
-        // Those that had not answered may be no members any more.
+        // Pending reads may have been waiting for members that are now removed.
         confirmReads()
     }
 
-    /// Whether the leader knows everything that earlier ones committed (§8).
+    /// Whether an entry of this term is committed, so that the commit index covers all earlier leaders' commits (§8).
     var hasCommittedInTerm: Bool { log.term(at: hardState.commit) == term }
 
     mutating func receiveAccepted(_ member: MemberID, match: LogIndex) {
@@ -137,9 +137,9 @@ extension RaftNode {
             switch peer.mode {
             case .snapshot: peer.replicate()
             case .probe where match.next == peer.next:
-                // Without news its entries were lost, or dropped for lack of room: a whole window might be, too.
+                // No progress means that the probe's entries were lost or dropped by backpressure, so keep probing.
                 if didAdvance { peer.replicate() } else { peer.probe(from: peer.next) }
-            // It answers what was sent before the probe.
+            // The response is for an append that was sent before the probe.
             case .probe: break
             case .load(isProbe: true): if peer.next > base { peer.replicate() }
             case .load(isProbe: false), .replicate: break
@@ -155,8 +155,7 @@ extension RaftNode {
         guard case .leader(let leader) = state, let position = leader.position(of: member),
             leader.peers[position].isCurrentRejection(previous: previous)
         else { return }
-        // Past the hint nothing of the member's can be ours, and past this place nothing of ours
-        // can be the member's.
+        // Skip entries that cannot match: those after the hint's index, and those with a term above the hint's.
         let limit = min(hint.index, previous.previous)
         let next = min(log.lastEntryID(atOrBefore: limit, notAbove: hint.term).index, limit).next
         withPeer(member) { peer in peer.probe(from: next) }

@@ -1,8 +1,8 @@
-// RaftNode+Membership.swift: changing who takes part.
-// Belongs here: when a change may begin, and what it causes. Never here: which configuration may
-// follow which (Membership/), counting (Quorum/).
-// Source: Raft paper §6; thesis §4.1 to §4.3; for the rule on the leader's own term, the fault of
-// single-server changes that D. Ongaro reported to the raft-dev list in 2015.
+// RaftNode+Membership.swift: membership changes.
+// Belongs here: when a change may begin, and its effects. Never here: which changes are valid (Membership/), counting
+// (Quorum/).
+// Source: Raft paper §6; thesis §4.1 to §4.3. Requiring a commit in the leader's term fixes the bug in single-server
+// changes that D. Ongaro reported to the raft-dev list in 2015.
 
 extension RaftNode {
     mutating func proposeMembership(_ next: Membership, payload: [UInt8]) {
@@ -22,13 +22,13 @@ extension RaftNode {
         #endif
         trackMembers()
         sendAppendsToAll(evenIfEmpty: false)
-        // What was short of a quorum of the old voters may be one of the new.
+        // Entries that lacked a quorum of the old voters may have a quorum of the new voters.
         advanceCommit()
     }
 
     private func rejection(of next: Membership) -> ProposalRejection? {
-        // An older leader may have begun a change that we do not know of. A quorum of ours that has
-        // an entry of our term keeps that change from ever being committed.
+        // An earlier leader may have begun a change that this leader never saw. Committing an entry of the current term
+        // ensures that such a change can never commit.
         guard hasCommittedInTerm else { return .leaderHasNotCommitted }
         #if SIMULATION
             if RaftBug.changeUnderway.isPlanted {
@@ -40,7 +40,7 @@ extension RaftNode {
         return membership.problem(withNext: next).map { .invalidMembership($0) }
     }
 
-    /// Puts the configuration of an entry in the log in force (§6: at once, committed or not).
+    /// Applies an entry's configuration as soon as the entry is in the log, committed or not (§6).
     mutating func adoptMembership(_ entry: Entry) {
         guard let (next, _) = Membership.split(entry.payload) else {
             preconditionFailure("membership entry \(entry.id.index.rawValue) can't be read")
@@ -49,7 +49,7 @@ extension RaftNode {
         useNewestMembership()
     }
 
-    /// Decides by the newest configuration from here on; `finishStep` tells if it is another one.
+    /// Derives the quorum from the newest configuration; `finishStep` reports the configuration only if it changed.
     mutating func useNewestMembership() {
         quorum = JointQuorum(membership)
         #if SIMULATION
@@ -60,7 +60,7 @@ extension RaftNode {
         effects.membership = membership
     }
 
-    /// Begins to send to members that are new, and marks those that are no more.
+    /// Starts tracking the progress of added members, and marks removed members.
     private mutating func trackMembers() {
         guard case .leader(var leader) = state else { return }
         state = .follower(leader: nil)
@@ -73,7 +73,7 @@ extension RaftNode {
         where member != id && leader.position(of: member) == nil {
             var peer = Progress(
                 member: member, next: membershipIndex, limits: configuration.limits)
-            // It had no time to be heard from: let the first check of the quorum pass it.
+            // A new member has had no time to respond, so it counts as active in the first quorum check.
             peer.isActive = true
             peer.lastContact = leader.ticks
             leader.peers.append(peer)
@@ -82,18 +82,18 @@ extension RaftNode {
         state = .leader(leader)
     }
 
-    /// Stops sending to members whose removal is committed and told to them.
+    /// Stops replicating to removed members once they have been sent the commit of their removal.
     ///
-    /// Those not told by the next check of the quorum are let go then: they may be gone for good.
+    /// The next quorum check drops the remaining removed members, because they may be permanently down.
     mutating func dropRemovedPeers() {
         guard case .leader(var leader) = state else { return }
         leader.dropRemovedPeers(by: hardState.commit, evenIfUnnotified: false)
         state = .leader(leader)
     }
 
-    /// Ends our leadership once the configuration without us is committed (§6).
+    /// Steps down once a configuration in which this leader is no voter is committed (§6).
     ///
-    /// The most complete voter is asked to campaign, so that no timeout is lost (thesis §4.2.2).
+    /// The most up-to-date voter is asked to campaign, which saves an election timeout (thesis §4.2.2).
     mutating func stepDownIfRemoved() {
         guard case .leader(let leader) = state, !isVoter, membershipIndex <= hardState.commit else {
             return
@@ -107,7 +107,7 @@ extension RaftNode {
         becomeFollower(nil, term: term)
     }
 
-    /// Whether the joint configuration has done its work and nobody has asked to leave it.
+    /// Whether the joint configuration is applied, so that this leader may propose to leave it.
     var mayLeaveJoint: Bool {
         quorum.isJoint && role == .leader && membershipIndex <= applied && hasCommittedInTerm
     }

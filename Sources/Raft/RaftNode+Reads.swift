@@ -1,6 +1,6 @@
 // RaftNode+Reads.swift: linearizable reads without a log entry.
-// Belongs here: who may be answered, and when. Never here: the bookkeeping (ReadIndex.swift).
-// Source: thesis §6.4, steps 1 to 4; what a follower's question proves is our own addition.
+// Belongs here: when a read is confirmed. Never here: the queue of pending reads (ReadIndex.swift).
+// Source: thesis §6.4, steps 1 to 4. Counting a follower's request as an acknowledgment is Martlet's addition.
 
 extension RaftNode {
     mutating func readIndex(_ context: ReadContext, mayWait: Bool) {
@@ -22,7 +22,7 @@ extension RaftNode {
     ) {
         let request = ReadQueue.Request(member: member, context: context)
         guard case .leader = state else { return respond(request, index: nil) }
-        // The question itself acknowledges this leader, later than the read began.
+        // The request was sent after the read began, so it counts as the follower's acknowledgment of this leader.
         if isConfirmed(by: member, sentIn: term) {
             respond(request, index: hardState.commit)
         } else {
@@ -32,7 +32,7 @@ extension RaftNode {
         confirmReads()
     }
 
-    /// Notes which round a member has acknowledged; it can't have heard of one that was not begun.
+    /// Records the round that a member acknowledged, capped at the latest round that this leader began.
     mutating func recordReadAck(_ round: ReadRound, of member: MemberID) {
         guard case .leader(let leader) = state else { return }
         let begun = min(round, leader.reads.latestRound)
@@ -47,7 +47,7 @@ extension RaftNode {
         }
     }
 
-    /// Takes a read in as a leader.
+    /// Accepts a read on the leader, which responds at once if it is the sole voter.
     private mutating func enqueueRead(_ request: ReadQueue.Request, mayWait: Bool) {
         if isSoleVoter, hasCommittedInTerm { return respond(request, index: hardState.commit) }
         #if SIMULATION
@@ -68,7 +68,7 @@ extension RaftNode {
         if mayBegin, !mayWait { beginRound() }
     }
 
-    /// Asks by heartbeats what questions did not tell in time.
+    /// Falls back to heartbeats when followers' requests have not confirmed a quiet round in time.
     mutating func confirmReadsByHeartbeat() {
         guard case .leader(let leader) = state, leader.reads.isQuiet else { return }
         beginRound()
@@ -90,14 +90,14 @@ extension RaftNode {
                 confirmReads()
             }
         #endif
-        // Who decides alone needs no answer, and those that are told may be gone.
+        // A sole voter needs no responses, and the members that were sent heartbeats may be down.
         if isSoleVoter { confirmReads() }
     }
 
-    /// Sends the heartbeats that are due, and has only some members answer where nothing else depends on it.
+    /// Sends the periodic heartbeats, and requests responses from only some members if possible.
     ///
-    /// Answers tell which members live, confirm reads and find what was lost. For the first it is enough if members
-    /// take turns.
+    /// Responses show liveness, confirm reads and reveal lost appends. For liveness alone, members can respond in
+    /// rotation.
     mutating func sendDueHeartbeats() {
         guard case .leader(let leader) = state else { return }
         let latest = leader.reads.latestRound
@@ -112,15 +112,15 @@ extension RaftNode {
         }
     }
 
-    /// Whether it is a member's turn to answer, by its position among the peers.
+    /// Whether the rotation asks the peer at `position` to respond to the current heartbeat.
     private func isTurn(of position: Int, in leader: LeaderState) -> Bool {
         (leader.heartbeatCount + position) % timeouts.heartbeatsPerResponse == 0
     }
 
-    /// Whether the answers of those whose turn it is are all that this leader needs.
+    /// Whether responses in rotation are enough for this leader's failure detection.
     ///
-    /// If a silence is to be noticed soon they have to be a quorum, and no other may have missed its own turn: else
-    /// the next one to be late would end this leadership.
+    /// With fast failover, the leader and the responding members must form a quorum, and no member may have missed its
+    /// last response. Otherwise one more late response would make the leader step down.
     private func isRotationEnough(of leader: LeaderState) -> Bool {
         let timeouts = timeouts
         guard timeouts.suspicion != nil else { return true }
@@ -136,9 +136,9 @@ extension RaftNode {
         effects.sendNow.append(heartbeat(to: peer, round: round))
     }
 
-    /// What tells a member that this leader lives; answered unless the round is zero.
+    /// Builds a heartbeat; the member responds unless `round` is zero.
     func heartbeat(to peer: Progress, round: ReadRound) -> Message {
-        // Never beyond what the member has proved to hold of our log.
+        // The commit index is capped at `match`, because later entries in the member's log may differ.
         let commit: LogIndex
         #if SIMULATION
             commit =
@@ -151,7 +151,7 @@ extension RaftNode {
             from: id, to: peer.member, term: term, body: .heartbeat(commit: commit, round: round))
     }
 
-    /// Answers the reads whose round a quorum has answered; the next round takes what came since.
+    /// Responds to the reads whose round a quorum has acknowledged, and begins a round for reads that arrived since.
     mutating func confirmReads() {
         guard case .leader(var leader) = state, leader.reads.hasRoundUnderway else { return }
         let id = id
@@ -171,7 +171,7 @@ extension RaftNode {
         if mayBegin { beginRound() }
     }
 
-    /// Resumes the reads that came before the leader had committed anything of its term.
+    /// Resumes the reads that arrived before the leader committed an entry of its term.
     mutating func serveWaitingReads() {
         guard case .leader(var leader) = state, leader.reads.hasWaiting else { return }
         guard isSoleVoter else { return beginRound() }
@@ -180,7 +180,7 @@ extension RaftNode {
         for request in requests { respond(request, index: hardState.commit) }
     }
 
-    /// Fails what waits, when leadership ends.
+    /// Fails all pending reads when the leader steps down.
     mutating func failReads() {
         guard case .leader(var leader) = state else { return }
         let requests = leader.reads.removeAll()

@@ -1,20 +1,19 @@
-// RaftNode+Replication.swift: what a leader sends to each member, and from where it takes it.
-// Belongs here: filling the windows. Never here: when (RaftNode+Leader.swift), bytes (Transport).
+// RaftNode+Replication.swift: the appends that a leader sends, from memory or from disk.
+// Belongs here: filling the in-flight windows. Never here: when to send (RaftNode+Leader.swift), I/O (Transport).
 // Source: Raft paper §5.3; thesis §10.2.1 (pipelining).
 
 extension RaftNode {
-    /// Changes what a leader knows of a member; does nothing unless both are so.
+    /// Mutates a member's progress; does nothing unless this node leads and tracks the member.
     mutating func withPeer(_ member: MemberID, _ change: (inout Progress) -> Void) {
         guard case .leader(var leader) = state, let position = leader.position(of: member) else {
             return
         }
-        // Taken out of the state meanwhile, so that the array is changed in place.
+        // Clearing `state` makes the array uniquely referenced, which avoids a copy on write.
         state = .follower(leader: nil)
         change(&leader.peers[position])
         state = .leader(leader)
     }
 
-    /// Sends what every member still lacks, as `sendAppends` does.
     mutating func sendAppendsToAll(evenIfEmpty: Bool) {
         guard case .leader(var leader) = state, !leader.peers.isEmpty else { return }
         state = .follower(leader: nil)
@@ -24,10 +23,9 @@ extension RaftNode {
         state = .leader(leader)
     }
 
-    /// Sends what a member still lacks, as far as its window allows; a new commit index also without entries.
+    /// Sends a member the entries that it lacks, as far as its window allows, or else just a new commit index.
     ///
-    /// - Parameter evenIfEmpty: whether the first message is worth sending without entries for the
-    ///   sake of its answer.
+    /// - Parameter evenIfEmpty: whether to send an append even without entries, in order to get a response.
     mutating func sendAppends(to member: MemberID, evenIfEmpty: Bool) {
         guard case .leader(var leader) = state, let position = leader.position(of: member) else {
             return
@@ -48,7 +46,7 @@ extension RaftNode {
             let entries = log.entries(from: peer.next, bytesMax: bytesMax)
             if entries.isEmpty {
                 guard mayBeEmpty else { return }
-                // All of it is on its way: the member's answer to that is answer enough.
+                // All entries are already sent, so send only the commit index, which needs no response.
                 if !evenIfEmpty, peer.mode == .replicate { return sendCommitIndex(to: &peer) }
             }
             send(entries, after: EntryID(term: previousTerm, index: previous), to: &peer)
@@ -73,7 +71,7 @@ extension RaftNode {
         append(entries, after: previous, to: peer.member)
     }
 
-    /// Sends an append, whatever the member's window says.
+    /// Sends an append without checking or updating the member's window.
     mutating func append(_ entries: [Entry], after previous: EntryID, to member: MemberID) {
         effects.sendNow.append(
             Message(
@@ -81,8 +79,7 @@ extension RaftNode {
                 body: .append(previous: previous, entries: entries, commit: hardState.commit)))
     }
 
-    /// Asks the caller for entries that memory no longer holds, or tells the member that the disk
-    /// does not hold them either.
+    /// Asks the caller to load entries that are no longer in memory, or offers a snapshot if they are compacted.
     mutating func fetch(for peer: inout Progress) {
         let isCompacted = peer.next.previous < compacted
         if isCompacted, let compactedTerm {
@@ -90,7 +87,7 @@ extension RaftNode {
             let last = EntryID(term: compactedTerm, index: compacted)
             return offerSnapshot(endingWith: last, to: peer.member)
         }
-        // One entry is enough to learn the ID of the compacted one before it.
+        // If only the term of the last compacted entry is needed, loading the one entry after it is enough.
         peer.mode = .load(isProbe: peer.mode != .replicate)
         effects.needEntries.append(
             EntriesRequest(
@@ -99,7 +96,7 @@ extension RaftNode {
                 bytesMax: isCompacted ? 1 : configuration.limits.appendBytesMax))
     }
 
-    /// Sends on what the caller read from its disk.
+    /// Sends a member the entries that the caller loaded from disk.
     mutating func load(_ entries: [Entry], after previous: EntryID, for member: MemberID) {
         guard case .leader(var leader) = state, let position = leader.position(of: member),
             case .load(let isProbe) = leader.peers[position].mode

@@ -1,18 +1,17 @@
-// RaftNode+Snapshot.swift: members that need what no log has any more.
-// Belongs here: who is told, and the start behind a snapshot. Never here: the snapshot itself,
-// which the caller moves.
+// RaftNode+Snapshot.swift: snapshots for members that need compacted entries.
+// Belongs here: offering a snapshot, and resuming after one. Never here: transferring the data (the node's caller).
 // Source: Raft paper §7; thesis §5.1, with the data sent outside of the protocol.
 
 extension RaftNode {
-    /// Whether a snapshot that ends with this entry brings the member further, and loses nothing.
+    /// Whether this member should install a snapshot that ends with the entry `last`.
     ///
-    /// False also if the log has that entry: what follows it may be acknowledged, and a quorum may
-    /// count on it (§7: such entries are retained). The leader then goes on without a snapshot.
+    /// False if that index is committed, or if the log contains the entry: later entries may be acknowledged and count
+    /// toward a quorum (§7: such entries are retained). The leader then continues without a snapshot.
     public func needsSnapshot(endingWith last: EntryID) -> Bool {
         last.index > hardState.commit && log.term(at: last.index) != last.term
     }
 
-    /// Tells every member that waits for a snapshot again, with what our disk has now.
+    /// Repeats the offer, with the current compaction index, to every member that waits for a snapshot.
     mutating func offerSnapshots() {
         guard case .leader(var leader) = state,
             leader.peers.contains(where: { $0.mode == .snapshot })
@@ -24,7 +23,7 @@ extension RaftNode {
         state = .leader(leader)
     }
 
-    /// Tells one member that our log on disk begins too late for it.
+    /// Notifies a member that the entries it needs are compacted, so that it fetches a snapshot.
     mutating func offerSnapshot(endingWith last: EntryID, to member: MemberID) {
         effects.needSnapshot.append(member)
         effects.sendNow.append(
@@ -37,14 +36,14 @@ extension RaftNode {
             return reply(to: message, .appendAccepted(match: hardState.commit), afterSave: true)
         }
         if log.term(at: last.index) == last.term {
-            // As with an append after `last`: the leader did not know that we have it.
+            // The log already contains `last`, so respond as to an empty append after that entry.
             commitEntries(through: last.index)
             return reply(to: message, .appendAccepted(match: last.index), afterSave: true)
         }
         effects.snapshotOffered = SnapshotOffer(from: message.from, reaching: last.index)
     }
 
-    /// Starts again behind a snapshot that has taken the place of state machine and log.
+    /// Resets the node after a snapshot has replaced the state machine and the log.
     mutating func install(_ snapshot: EntryID, _ membership: Membership) {
         precondition(
             snapshot.index > hardState.commit,

@@ -1,20 +1,20 @@
-// RaftNode+Status.swift: what a caller may look at between steps.
+// RaftNode+Status.swift: the state that a caller may read between steps.
 // Belongs here: reading. Never here: anything that changes the node.
 
 extension RaftNode {
-    /// This member.
+    /// The ID of this member.
     public var id: MemberID { configuration.id }
 
     /// The current term.
     public var term: Term { hardState.term }
 
-    /// Whom this member voted for in that term.
+    /// The candidate that this member voted for in the current term.
     package var vote: MemberID? { hardState.vote }
 
-    /// What this member is in the current term.
+    /// This member's role in the current term.
     public var role: Role { state.role }
 
-    /// Who leads the current term, as far as this member knows.
+    /// The leader of the current term; nil if unknown.
     public var leader: MemberID? {
         switch state {
         case .follower(let leader): leader
@@ -23,49 +23,47 @@ extension RaftNode {
         }
     }
 
-    /// Whether what a member sent in a term, however it came here, proves that this one led when it was sent.
+    /// Whether any message that `member` sent in `term` proves that this member was still leader at that time.
     ///
-    /// The sender was in this leader's term then. Where the two are a quorum, nobody else had been elected
-    /// before, and a round of heartbeats would prove nothing more.
+    /// The sender had not seen a later term. If the sender and this leader form a quorum, no other leader can have been
+    /// elected by then, so a round of heartbeats would prove nothing more.
     public func isConfirmed(by member: MemberID, sentIn term: Term) -> Bool {
         guard case .leader = state, term == self.term, hasCommittedInTerm else { return false }
         return quorum.isMet { $0 == id || $0 == member }
     }
 
-    /// The round that waits to be acknowledged without heartbeats; zero if none does.
+    /// The read round that awaits acknowledgment without heartbeats; zero if there is none.
     ///
-    /// What goes to other members anyway may carry it, and what comes back from them bring it back, as the
-    /// answer to a heartbeat of that round.
+    /// The caller may piggyback the round on other messages; a member's echo of it counts as a heartbeat response.
     public var quietRound: ReadRound {
         guard case .leader(let leader) = state, leader.reads.isQuiet else { return .zero }
         return leader.reads.latestRound
     }
 
-    /// The newest round that the leader of this term told of; zero if none.
+    /// The newest read round received from the leader of this term; zero if none.
     public var heardRound: ReadRound { heard.round(in: term) }
 
-    /// Everything up to here is committed, for ever.
+    /// The commit index.
     public var commit: LogIndex { hardState.commit }
 
     /// The last entry of the log, saved or not.
     public var last: EntryID { log.last }
 
-    /// The last entry that is on this member's disk.
+    /// The index of the last entry that is durable on this member.
     public var durable: LogIndex { saves.durable }
 
-    /// Whether the end of a save under way may change anything here by itself.
+    /// Whether the completion of a pending save could have an immediate effect.
     ///
-    /// If not, its `.saved` may be handed in late, together with the next input: a leader's own disk decides
-    /// nothing before enough others have the entries. Messages that the caller keeps for the save are another reason
-    /// not to wait.
+    /// If not, the caller may delay `.saved` until the next input, unless it holds messages that wait for the save. A
+    /// leader's own save commits nothing until enough followers have the entries.
     public var awaitsSave: Bool {
         guard case .leader = state else { return true }
         return quorumIndex(withOwn: log.last.index) > hardState.commit
     }
 
-    /// Whether a quorum that this leader is no part of, and hears from, has everything through an entry on its disks.
+    /// Whether the log through `index` is durable on a quorum of active followers, not counting this leader.
     ///
-    /// It could elect another leader and go on, whatever this member's disk does.
+    /// Such a quorum could elect another leader and make progress even if this member's disk fails.
     public func isHeldByOthers(through index: LogIndex) -> Bool {
         guard case .leader(let leader) = state else { return false }
         return quorum.isMet { voter in
@@ -75,16 +73,16 @@ extension RaftNode {
         }
     }
 
-    /// The configuration in force: the newest in the log, committed or not.
+    /// The current configuration: the newest in the log, committed or not.
     public var membership: Membership { history.current }
 
-    /// The entry that put `membership` in force, or an applied one that came later.
+    /// The index of the entry that introduced `membership`, or of a later applied entry.
     public var membershipIndex: LogIndex { history.currentIndex }
 
-    /// Everybody who votes, in the order of their IDs; both halves while joint.
+    /// All voters, sorted by ID; includes both halves of a joint configuration.
     public var voters: [MemberID] { quorum.voters }
 
-    /// What this member knows of another as a leader; nil if it does not lead, or not the other.
+    /// The replication progress of a member; nil unless this node leads and tracks that member.
     public func progress(of member: MemberID) -> MemberProgress? {
         guard case .leader(let leader) = state, let position = leader.position(of: member) else {
             return nil
@@ -92,7 +90,7 @@ extension RaftNode {
         return leader.peers[position].view
     }
 
-    /// Whether a member has answered this leader lately: no more than a heartbeat after its turn.
+    /// Whether a member's response to this leader is overdue by at most one heartbeat interval.
     public func isResponsive(_ member: MemberID) -> Bool {
         guard case .leader(let leader) = state, let position = leader.position(of: member) else {
             return false
@@ -102,16 +100,16 @@ extension RaftNode {
         return leader.ticks - leader.peers[position].lastContact <= longest
     }
 
-    /// Whether leadership is being handed over, and to whom.
+    /// The target of the leadership transfer in progress; nil if there is none.
     public var transferTarget: MemberID? {
         guard case .leader(let leader) = state else { return nil }
         return leader.transfer?.target
     }
 
-    /// What a caller sends that is busy for so long that others would take this member for gone.
+    /// Messages that the caller sends during long work, so that other members do not consider this one failed.
     ///
-    /// Of a leader heartbeats that nobody answers; of a follower an answer to its leader, which needs a quorum that it
-    /// hears from. They confirm nothing, and sending them changes nothing here. Empty if no leader is known.
+    /// A leader sends heartbeats that need no response; a follower sends a heartbeat response, for the leader's quorum
+    /// check. They confirm no reads and change no local state. Empty if no leader is known.
     public var keepAliveMessages: [Message] {
         switch state {
         case .leader(let leader): leader.peers.map { heartbeat(to: $0, round: .zero) }
@@ -121,10 +119,10 @@ extension RaftNode {
         }
     }
 
-    /// How many ticks may still pass, at least 1, until one of them can have an effect.
+    /// The number of ticks, at least 1, until the first tick that can have an effect.
     ///
-    /// All before it only count; a caller that wants to sleep may hand them in together, later (`skip`), as long as
-    /// nothing else is handed in before them. Other inputs change the number.
+    /// A caller that sleeps may deliver the earlier ticks late and together with `skip(ticks:)`, but must do so before
+    /// any other input. Other inputs change the number.
     public var ticksUntilDue: Int {
         switch state {
         case .leader(let leader):
@@ -145,26 +143,25 @@ extension RaftNode {
     /// The last entry that is no longer held in memory.
     public var memoryBase: EntryID { log.base }
 
-    /// The entries of a range held in memory; all that are not applied are.
+    /// Returns entries from the in-memory log, which holds at least all unapplied entries.
     public func entries(in range: Range<LogIndex>) -> [Entry] { log.entries(in: range) }
 
-    /// The entry at a place held in memory; every one that is not applied is.
+    /// Returns an entry from the in-memory log, which holds at least all unapplied entries.
     public func entry(at index: LogIndex) -> Entry { log[index] }
 
     var isVoter: Bool { quorum.contains(id) }
 
     /// Whether this member may campaign.
     ///
-    /// One that is removed does so, without a vote of its own, until it knows that to be committed:
-    /// with a log longer than the others' it may be the only one who can win (thesis §4.2.2).
+    /// A removed voter campaigns, without counting its own vote, until it knows that its removal is committed: if it
+    /// has the longest log, it may be the only member that can win (thesis §4.2.2).
     var mayCampaign: Bool {
         isVoter || history.membership(asOf: hardState.commit).isVoter(id)
     }
 
-    /// Whether this member alone decides.
     var isSoleVoter: Bool { quorum.voters.count == 1 && isVoter }
 
-    /// Whether anybody else may need entries of us, now or as the leader's successor.
+    /// Whether there are other members, which may need this member's entries now or when it becomes leader.
     var hasPeers: Bool { !isSoleVoter || !membership.learners.isEmpty }
 
     var leadershipView: LeadershipView {
@@ -172,13 +169,13 @@ extension RaftNode {
     }
 }
 
-/// Who leads as seen before or after a step.
+/// The leadership state, which is compared before and after a step.
 struct LeadershipView: Equatable, Sendable {
     var term: Term
     var leader: MemberID?
     var isLeader: Bool
 
-    /// What the caller has to know about the way from `before` to here.
+    /// The leadership change to report to the caller; nil if there is none.
     func change(since before: LeadershipView) -> LeadershipChange? {
         if isLeader { return before.isLeader ? nil : .becameLeader(term) }
         if before.isLeader { return .steppedDown(term: term, leader: leader) }

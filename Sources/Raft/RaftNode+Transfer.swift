@@ -1,10 +1,10 @@
-// RaftNode+Transfer.swift: handing leadership to another member.
-// Belongs here: both ends of a transfer. Never here: votes (RaftNode+Election.swift).
+// RaftNode+Transfer.swift: leadership transfer.
+// Belongs here: the leader's and the target's side of a transfer. Never here: votes (RaftNode+Election.swift).
 // Source: thesis §3.10.
 //
-//   asked ──refused
-//     └──▶ underway ──the target has our whole log──▶ told ──another leads──▶ done
-//             └──a timeout passes, or the target is cut off──▶ aborted ◀──┘
+//   requested ──▶ refused
+//     └──▶ in progress ──the target has the whole log──▶ timeoutNow sent ──new leader──▶ done
+//             └──timeout, or the target disconnects──▶ aborted ◀──┘
 
 extension RaftNode {
     mutating func transferLeadership(to target: MemberID) {
@@ -23,7 +23,7 @@ extension RaftNode {
         leader.transfer = LeadershipTransfer(target: target)
         state = .leader(leader)
         if leader.peers[position].match < log.last.index {
-            // Even without entries it finds out at once if what was sent is lost.
+            // Even an empty append reveals at once whether earlier appends were lost.
             sendAppends(to: target, evenIfEmpty: true)
         }
         completeTransfer()
@@ -33,10 +33,9 @@ extension RaftNode {
         effects.transfer = .refused(refusal)
     }
 
-    /// Asks the target to campaign if it has everything.
+    /// Asks the target to campaign once it has the whole log.
     ///
-    /// Asked again at each heartbeat, for the message may be lost. Until then nothing is added to
-    /// the log, so the target gets there.
+    /// Repeated with each heartbeat in case the message is lost. Proposals are rejected, so the target can catch up.
     mutating func completeTransfer() {
         guard case .leader(let leader) = state, let target = leader.transfer?.target,
             let position = leader.position(of: target),
@@ -49,7 +48,7 @@ extension RaftNode {
         effects.sendNow.append(Message(from: id, to: member, term: term, body: .timeoutNow))
     }
 
-    /// Counts the time of a transfer; after an election timeout the cluster needs its leader back.
+    /// Aborts a transfer after an election timeout, so that the leader accepts proposals again.
     mutating func tickTransfer() {
         guard case .leader(var leader) = state, var transfer = leader.transfer else { return }
         transfer.elapsedTicks += 1
@@ -60,9 +59,7 @@ extension RaftNode {
         }
     }
 
-    /// Takes proposals again, if this was the transfer underway.
-    ///
-    /// The target may still win: then it leads, as after any election.
+    /// Aborts the transfer to `target`, if there is one; the target may still win an election that it has begun.
     mutating func abortTransfer(to target: MemberID) {
         guard case .leader(var leader) = state, leader.transfer?.target == target else { return }
         leader.transfer = nil
@@ -70,7 +67,7 @@ extension RaftNode {
         effects.transfer = .aborted(to: target)
     }
 
-    /// Stands at once, without a pre-vote: the leader wants to be replaced.
+    /// Campaigns at once and without a pre-vote, because the leader requested the transfer.
     mutating func receiveTimeoutNow(_ message: Message) {
         acceptLeader(message.from)
         if mayCampaign { beginElection(isTransfer: true) }

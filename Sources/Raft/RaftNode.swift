@@ -1,17 +1,17 @@
-// RaftNode.swift: the consensus core: one input in, the duties out.
-// Belongs here: the node's state and the one `step`. Never here: I/O, time, chance from outside.
+// RaftNode.swift: the Raft state machine, which turns each input into effects.
+// Belongs here: the node's state and `step`. Never here: I/O, clocks, external randomness.
 // Source: Raft paper figure 2; the contract with the caller is Docs.docc/Raft.md.
 //
 //   +Election   timeouts, campaigns, votes          +Follower   appends and heartbeats received
-//   +Leader     proposals, commit, heartbeats       +Replication   what goes to each member
-//   +Reads      read index                          +Membership    who takes part
-//   +Transfer   handing leadership over             +Snapshot      what the log no longer has
-//   +Status     what a caller may look at           +Invariants    what holds after each step
+//   +Leader     proposals, commit, heartbeats       +Replication   appends sent
+//   +Reads      read index                          +Membership    membership changes
+//   +Transfer   leadership transfer                 +Snapshot      snapshot offers and installation
+//   +Status     read-only state                     +Invariants    checks after each step
 
-/// One member's part in the agreement on a log.
+/// The Raft state machine of one member.
 ///
-/// A value: it does nothing but turn an input into effects. The same state and the same input give
-/// the same effects. Copies are independent, and may be kept to compare or to go back.
+/// A deterministic value type without I/O: the same state and input always give the same effects. Copies are
+/// independent, so they can be kept for comparison or rollback.
 public struct RaftNode: Sendable {
     let configuration: Configuration
 
@@ -19,26 +19,26 @@ public struct RaftNode: Sendable {
     var history: MembershipHistory
     var quorum: JointQuorum
 
-    /// Term, vote and commit as they are now; `saved` is what they were in the newest save.
+    /// The current term, vote and commit index; `savedHardState` has their values as of the newest save.
     var hardState: HardState
     var savedHardState: HardState
 
-    /// The save that has the newest vote, whoever got it: until it is finished that vote counts for nothing.
+    /// The save that contains this member's latest vote; the vote does not count until that save completes.
     var voteSave = SaveNumber.restored
 
     var state = RoleState.follower(leader: nil)
     var log: RaftLog
     var saves: SaveTracker
 
-    /// What the state machine has taken in; never past the commit index.
+    /// The last index that the state machine has applied; never past the commit index.
     public internal(set) var applied: LogIndex
 
     /// The last entry that effects have reported as committed.
     var reportedCommit: LogIndex
 
-    /// The last entry that the caller's log on disk no longer has.
+    /// The last index that was compacted out of the log on disk.
     ///
-    /// Its term is not known if memory begins later, until the disk was asked for it.
+    /// If the in-memory log begins later, `compactedTerm` is nil until it has been loaded from disk.
     var compacted: LogIndex
     var compactedTerm: Term?
 
@@ -46,34 +46,35 @@ public struct RaftNode: Sendable {
     var uncommittedBytes = 0
     var unappliedBytes = 0
 
-    /// Ticks since the timer was reset, and the share of the jitter that was drawn then, of `electionJitterTicks`.
+    /// Ticks since the election timer was reset; `jitterDraw` is the random number below `electionJitterTicks` drawn
+    /// then.
     var electionElapsed = 0
     var jitterDraw = 0
     var generator: SeededGenerator
 
-    /// Decides all timeouts.
+    /// The failure detector, which determines all timeouts.
     var detector: DetectorHost
 
-    /// What the others have answered since this member suspects its leader; nil once it has made way for another.
+    /// The pre-vote responses since this member began to suspect its leader; nil after yielding to another member.
     var suspicionPoll: Ballot?
 
-    /// The last election that this member agreed to because it missed its leader.
+    /// The last pre-vote that this member granted while it suspected its leader.
     ///
-    /// It votes in it though the leader is back by then: the term has begun, and would end that leader's without
-    /// another.
+    /// The member votes in that election even if the leader is back. The new term deposes the leader anyway, so
+    /// refusing would leave the cluster without one.
     var grantedPreVote: (candidate: MemberID, term: Term)?
 
-    /// The newest round that a leader spoke of, and in which term.
+    /// The newest read round received from a leader, with its term.
     var heard = HeardRound()
 
-    /// What the step underway asks for; empty between steps.
+    /// The effects of the current step; empty between steps.
     var effects = Effects()
 
-    /// Who led, and which configuration was in force, at the end of the last step.
+    /// The leadership and the configuration at the end of the last step.
     private var knownLeadership: LeadershipView
     private var knownMembership: Membership
 
-    /// Restores a node; an empty `Restored` makes a new one.
+    /// Restores a node; an empty `Restored` creates a new one.
     public init(configuration: Configuration, restoring restored: Restored) {
         configuration.check()
         self.configuration = configuration
@@ -97,8 +98,8 @@ public struct RaftNode: Sendable {
         hardState.commit = max(min(hardState.commit, log.last.index), applied)
         savedHardState = hardState
         if hardState.term < restored.base.term {
-            // A snapshot was installed, and a crash came before the term it raised was saved. We
-            // can't have voted since. The first step saves it.
+            // The member crashed after it installed a snapshot and before it saved the snapshot's term, so it cannot
+            // have voted in that term. The first step saves the term.
             hardState.term = restored.base.term
             hardState.vote = nil
         }
@@ -123,7 +124,7 @@ public struct RaftNode: Sendable {
         checkInvariants()
     }
 
-    /// Takes one event and returns everything the caller must now do.
+    /// Processes one input and returns the effects that the caller must execute.
     public mutating func step(_ input: Input) -> Effects {
         switch input {
         case .tick: tick()
@@ -176,7 +177,7 @@ public struct RaftNode: Sendable {
         }
     }
 
-    /// Turns what changed during the step into effects.
+    /// Turns the state changes of this step into effects.
     private mutating func finishStep() -> Effects {
         let mustSaveHardState = hardState.term != savedHardState.term || hardState.vote != savedHardState.vote
         if mustSaveHardState || (effects.needsSave && hardState.commit != savedHardState.commit) {

@@ -1,31 +1,31 @@
-// ReadIndex.swift: reads that wait for the leader to prove that it leads.
-// Belongs here: rounds and which read waits for which. Never here: sending (RaftNode+Reads.swift).
-// Source: thesis §6.4. Invariant: a read is confirmed only by a round begun after the read came.
+// ReadIndex.swift: reads that wait for the leader to confirm its leadership.
+// Belongs here: rounds, and assigning reads to them. Never here: sending (RaftNode+Reads.swift).
+// Source: thesis §6.4. Invariant: a read is confirmed only by a round that began after the read arrived.
 
-/// The name of one read request.
+/// The unique ID of a read index request.
 ///
-/// A member must never use one again, not even after a restart or to retry: a late answer to the
-/// first use would give the second an index that is too old.
+/// A member must never reuse a context, even for a retry or after a restart: a late response to the first request would
+/// give the second a stale index.
 public struct ReadContext: Hashable, Sendable {
-    /// The number, for instance a random part drawn at start above a counter.
+    /// The ID, for example a counter whose high bits are chosen randomly at startup.
     public let rawValue: UInt64
 
     /// Makes a context.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// The number of a round, counted from 1 in each leader's term.
+/// The number of a round of leadership confirmation, counted from 1 in each term.
 ///
-/// A round begins with heartbeats, or quietly: then the leader's next answers to questions carry its number, and
-/// the questions after them bring it back. Either way what acknowledges a round was sent after it began.
+/// A round begins with heartbeats, or is quiet: the leader piggybacks the number on its responses, and followers echo
+/// it in their next requests. Either way, an acknowledgment was sent after the round began.
 public struct ReadRound: Hashable, Comparable, Sendable {
-    /// The number as it is sent.
+    /// The number on the wire.
     public let rawValue: UInt64
 
     /// Before the first round.
     public static let zero = ReadRound(0)
 
-    /// Makes a round from its sent number.
+    /// Creates a round from its number.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
     /// The round after this one.
@@ -37,24 +37,22 @@ public struct ReadRound: Hashable, Comparable, Sendable {
     }
 }
 
-/// The newest round that a member has heard of in a term.
+/// The newest read round that a member has received from the leader of a term.
 struct HeardRound: Sendable {
     private var term = Term.zero
     private var newest = ReadRound.zero
 
-    /// Notes what the leader of a term said.
     mutating func record(_ round: ReadRound, in term: Term) {
         newest = term == self.term ? max(newest, round) : round
         self.term = term
     }
 
-    /// What to tell the leader of a term; zero if that one has said nothing yet.
+    /// The round to echo to the leader of `term`; zero if that leader has sent none.
     func round(in term: Term) -> ReadRound { term == self.term ? newest : .zero }
 }
 
-/// The reads a leader has been asked for and has not confirmed.
+/// The reads that a leader has received and not yet confirmed.
 struct ReadQueue: Sendable {
-    /// Who asked, and how they call it.
     struct Request: Equatable, Sendable {
         var member: MemberID
         var context: ReadContext
@@ -67,16 +65,15 @@ struct ReadQueue: Sendable {
         var index: LogIndex
     }
 
-    /// The newest round begun.
     private(set) var latestRound = ReadRound.zero
 
     /// Whether reads wait for the newest round, and no heartbeats were sent for it.
     private(set) var isQuiet = false
 
-    /// Came after the latest round began.
+    /// Reads that arrived after the latest round began.
     private var waiting: [Request] = []
 
-    /// In the order of their rounds.
+    /// Reads that are assigned to a round, sorted by round.
     private var inRound: [InRound] = []
 
     var count: Int { waiting.count + inRound.count }
@@ -93,7 +90,7 @@ struct ReadQueue: Sendable {
         waiting.append(request)
     }
 
-    /// Begins a round; all that waits, if it may join, is confirmed by it or by a later one.
+    /// Begins a round; with `takingWaiting`, all waiting reads join it.
     mutating func beginRound(
         commit: LogIndex, takingWaiting: Bool, isQuiet: Bool = false
     ) -> ReadRound {
@@ -108,7 +105,7 @@ struct ReadQueue: Sendable {
         return latestRound
     }
 
-    /// Takes out the reads whose round a quorum has answered.
+    /// Removes and returns the reads of all rounds through `round`, which a quorum has acknowledged.
     mutating func confirm(through round: ReadRound) -> [InRound] {
         var confirmed = 0
         while confirmed < inRound.count, inRound[confirmed].round <= round { confirmed += 1 }
@@ -119,7 +116,7 @@ struct ReadQueue: Sendable {
         return result
     }
 
-    /// Takes out everything, oldest first.
+    /// Removes and returns all reads, oldest first.
     mutating func removeAll() -> [Request] {
         let all = inRound.map(\.request) + waiting
         isQuiet = false

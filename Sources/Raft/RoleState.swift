@@ -1,25 +1,24 @@
-// RoleState.swift: what a member is, each role with the data that exists only in it.
-// Belongs here: the roles. Never here: how one becomes another (RaftNode+Election.swift).
+// RoleState.swift: the Raft roles, each with its own state.
+// Belongs here: the roles. Never here: transitions between them (RaftNode+Election.swift).
 // Source: Raft paper figure 4, with the pre-candidate of thesis §9.6.
 
-/// What a member is at the moment.
+/// The current role of a member.
 public enum Role: Equatable, Sendable {
     /// Follows a leader, or waits for one.
     case follower
-    /// Asks whether it could win an election.
+    /// Runs a pre-vote to find out whether it could win an election.
     case preCandidate
-    /// Campaigns.
+    /// Requests votes in an election.
     case candidate
-    /// Leads.
+    /// Accepts proposals and replicates the log.
     case leader
 }
 
-/// A role with its data.
 enum RoleState: Sendable {
     case follower(leader: MemberID?)
-    /// `isAfterDisconnect` if a broken connection and not a timeout led here.
+    /// `isAfterDisconnect` is true if a broken connection, not a timeout, started the campaign.
     ///
-    /// `votes` are those in the member's own campaign of this term; they may still make it the leader.
+    /// `votes` is the ballot of the member's earlier election in this term, which late votes can still win.
     case preCandidate(Ballot, isAfterDisconnect: Bool, votes: Ballot?)
     case candidate(Ballot)
     case leader(LeaderState)
@@ -34,12 +33,11 @@ enum RoleState: Sendable {
     }
 }
 
-/// The answers to a request for votes.
+/// The responses to a vote or pre-vote request.
 struct Ballot: Sendable {
-    /// In the order they came, one for each member.
     private var votes: [(member: MemberID, granted: Bool)] = []
 
-    /// Notes an answer; only the first of each member counts.
+    /// Records a response; only the first from each member counts.
     mutating func record(_ member: MemberID, granted: Bool) {
         if vote(of: member) == nil { votes.append((member, granted)) }
     }
@@ -50,34 +48,31 @@ struct Ballot: Sendable {
     }
 }
 
-/// What exists only while a member leads.
 struct LeaderState: Sendable {
-    /// The other members, and those removed that still have to hear of it, in order.
+    /// The other members, including removed ones that are not yet notified, sorted by ID.
     var peers: [Progress]
 
-    /// Reads not yet confirmed.
     var reads = ReadQueue()
 
-    /// Ticks since it leads.
+    /// Ticks since this member became leader.
     var ticks = 0
 
-    /// When it had last heard from a quorum as of the last look, in `ticks`.
+    /// When the leader last heard from a quorum, in `ticks`; updated only when quorum contact is checked.
     var lastContact = 0
 
     /// Ticks since the last round of heartbeats.
     var heartbeatElapsed = 0
 
-    /// Heartbeats sent by the clock so far.
+    /// The number of periodic heartbeat rounds so far.
     var heartbeatCount = 0
 
-    /// Set while leadership is being handed over.
     var transfer: LeadershipTransfer?
 
     func position(of member: MemberID) -> Int? {
         peers.firstIndex { $0.member == member }
     }
 
-    /// Begins a new period in which every member has to be heard from.
+    /// Resets the peers' activity flags for the next quorum check.
     mutating func endActivityPeriod() {
         for position in peers.indices {
             peers[position].wasActive = peers[position].isActive
@@ -85,7 +80,7 @@ struct LeaderState: Sendable {
         }
     }
 
-    /// Lets go of members whose removal is committed by `commit` and was told to them.
+    /// Drops peers whose removal is committed and, unless `evenIfUnnotified`, has been sent to them.
     mutating func dropRemovedPeers(by commit: LogIndex, evenIfUnnotified: Bool) {
         peers.removeAll { peer in
             guard let removalIndex = peer.removalIndex, removalIndex <= commit else { return false }
@@ -94,7 +89,6 @@ struct LeaderState: Sendable {
     }
 }
 
-/// Leadership on its way to another member.
 struct LeadershipTransfer: Sendable {
     let target: MemberID
     var elapsedTicks = 0

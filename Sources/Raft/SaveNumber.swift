@@ -1,25 +1,25 @@
-// SaveNumber.swift: the name of one request to the disk.
+// SaveNumber.swift: the sequence number of a save, which is a request to persist entries or hard state.
 // Belongs here: the type. Never here: what a save covers (SaveTracker.swift).
-// Source: thesis §10.2.1 (disk in parallel) made safe against completions that come late.
+// Source: thesis §10.2.1 (parallel disk writes), extended to tolerate late completions.
 
-/// The name of one request to the disk, counted from 1 in each run of a node.
+/// The sequence number of a save, counted from 1 after each start of a node.
 ///
-/// A completion names the request and not the entries in it: an entry may be written, replaced and
-/// written again under the same ID, and then only the last of these writes proves that it lasts.
+/// A completion names the save rather than its entries: an entry can be written, truncated and written again with the
+/// same ID, and only the last write makes it durable.
 public struct SaveNumber: Hashable, Comparable, Sendable {
-    /// The count; 0 stands for what the node was restored with.
+    /// The number; 0 stands for the restored state.
     public let rawValue: UInt64
 
-    /// What the node was restored with, which is on the disk by definition.
+    /// The state that the node was restored from, which is durable by definition.
     public static let restored = SaveNumber(0)
 
     /// Makes a number; only tests and callers that pass it between threads need this.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The request after this one.
+    /// The number of the following save.
     public var next: SaveNumber { SaveNumber(rawValue + 1) }
 
-    /// Orders requests by the time they were made.
+    /// Orders saves by the time they were issued.
     public static func < (left: SaveNumber, right: SaveNumber) -> Bool {
         left.rawValue < right.rawValue
     }

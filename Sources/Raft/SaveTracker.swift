@@ -1,26 +1,24 @@
-// SaveTracker.swift: how much of the log is on the disk.
-// Belongs here: saves asked for and finished. Never here: what is written (Effects.swift).
-// Invariant: a finished save proves only what no later truncation took back.
+// SaveTracker.swift: tracks how much of the log is durable.
+// Belongs here: issued and completed saves. Never here: the content of a save (Effects.swift).
+// Invariant: a completed save does not count for entries that were truncated after it was issued.
 //
-//   issue(through:)  adds a save to the queue      complete(_:)  takes the finished ones off
-//   truncate(after:) lowers what the queued saves, and the finished ones, are worth
-//   replace(through:) does so too, and starts again behind a snapshot
+//   issue(through:)    queues a save
+//   complete(_:)       removes completed saves from the queue
+//   truncate(after:)   lowers the index that queued and completed saves cover
+//   replace(through:)  truncates too, and continues after a snapshot
 
-/// How much of the log is on the disk.
 struct SaveTracker: Sendable {
     private struct Pending: Sendable {
         var number: SaveNumber
-        /// The end of the log as of that save, lowered when a later step cut the log.
+        /// The last log index that the save covers; lowered by later truncations.
         var through: LogIndex
     }
 
-    /// The newest save asked for.
     private(set) var issued = SaveNumber.restored
 
-    /// The newest save finished.
     private(set) var completed = SaveNumber.restored
 
-    /// Entries up to here are on the disk, and will be after every pending save too.
+    /// The last index that is on disk and that no pending save overwrites.
     private(set) var durable: LogIndex
 
     private var pending: [Pending] = []
@@ -43,7 +41,7 @@ struct SaveTracker: Sendable {
         }
     }
 
-    /// Notes that the log on disk was replaced by a snapshot through `index`.
+    /// Records that a snapshot through `index` replaced the log on disk.
     mutating func replace(through index: LogIndex) {
         truncate(after: index)
         durable = index

@@ -1,8 +1,8 @@
-// SeededGenerator.swift: the only source of chance of a node and of what is built on it.
-// Belongs here: the generator. Never here: what is drawn (RaftNode+Election.swift).
-// Source: the SplitMix64 recurrence, for which any seed, 0 too, is good.
+// SeededGenerator.swift: the only source of randomness for a node and the code built on it.
+// Belongs here: the PRNG. Never here: its uses (RaftNode+Election.swift).
+// Source: SplitMix64, which accepts any seed, including 0.
 
-/// A small generator whose whole state is one number, so that a copied node repeats its choices.
+/// A PRNG with value semantics, so that a copied node makes the same random choices.
 package struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
@@ -16,9 +16,9 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
         return mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, each equally likely but for a share of `bound` in 2^64.
+    /// Returns a uniform number below `bound`, with a bias of at most `bound` / 2^64.
     ///
-    /// Our own, since the standard library may change how it draws, and with it every trace.
+    /// The standard library's algorithm is avoided because it may change, which would change every simulation trace.
     package mutating func next(below bound: UInt64) -> UInt64 {
         precondition(bound > 0, "no number is below zero")
         return next().multipliedFullWidth(by: bound).high

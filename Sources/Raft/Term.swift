@@ -1,8 +1,8 @@
-// Term.swift: the number of an election period.
+// Term.swift: the Raft term.
 // Belongs here: the type and its order. Never here: when a term begins (RaftNode+Election.swift).
 // Source: Raft paper §5.1.
 
-/// The number of an election period; at most one leader exists in each.
+/// A Raft term, which has at most one leader.
 ///
 /// Real terms start at 1; 0 is the time before the first election.
 public struct Term: Hashable, Comparable, Sendable {
@@ -15,7 +15,7 @@ public struct Term: Hashable, Comparable, Sendable {
     /// Makes a term from its stored number.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The term after this one; traps on overflow, which 2^64 elections would take.
+    /// The next term; traps on overflow, which would take 2^64 elections.
     public var next: Term { Term(rawValue + 1) }
 
     /// Orders terms by time.

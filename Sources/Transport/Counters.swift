@@ -1,4 +1,4 @@
-// Counters.swift: what the metrics page says about the transport.
+// Counters.swift: the transport's counters for the metrics endpoint.
 // Belongs here: sums over all connections of a registry. Never here: metric names (Server).
 // Relaxed atomics: touched once per read and once per flush, not once per call.
 
@@ -12,7 +12,7 @@ public struct TransportCounts: Equatable, Sendable {
     public var bytesSent: UInt64 = 0
     /// Bytes of request messages.
     public var messageBytesReceived: UInt64 = 0
-    /// Bytes of reply messages.
+    /// Bytes of response messages.
     public var messageBytesSent: UInt64 = 0
     /// Connections accepted since the start.
     public var connectionsAccepted: UInt64 = 0
@@ -20,11 +20,11 @@ public struct TransportCounts: Equatable, Sendable {
     public var connectionsRefused: UInt64 = 0
     /// Connections open now.
     public var connectionsOpen: Int = 0
-    /// Connections that ended by an error of the client or the network.
+    /// Connections that failed with a client or network error.
     public var connectionErrors: UInt64 = 0
 }
 
-/// The counters of all connections of a registry; they outlive it.
+/// The counters of all connections of a registry; they may outlive the registry.
 public final class TransportCounters: Sendable {
     let bytesReceived = Atomic<UInt64>(0)
     let bytesSent = Atomic<UInt64>(0)
@@ -35,7 +35,7 @@ public final class TransportCounters: Sendable {
     let connectionsOpen = Atomic<Int>(0)
     let connectionErrors = Atomic<UInt64>(0)
 
-    /// What was counted so far.
+    /// A snapshot of the current values.
     public var counts: TransportCounts {
         TransportCounts(
             bytesReceived: bytesReceived.load(ordering: .relaxed),

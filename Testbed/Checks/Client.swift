@@ -1,17 +1,17 @@
-// Client.swift: one process that uses the cluster, and the checks of its behaviour.
+// Client.swift: one process that uses the cluster, and the checks of its behavior.
 // Belongs here: passing observations to the checkers. Never here: the rules (the checkers).
 
 import Glibc
 
-/// Judges one kind of behaviour of one client.
+/// Checks one kind of behavior of one client.
 protocol Checker: AnyObject {
     /// What the client still has to do, such as "resume a watch"; nil if nothing.
     var expectation: String? { get }
 
     func observe(_ observation: Observation)
-    /// Follows `observe` for a response of the KV service.
+    /// Called after `observe(_:)` for each response of the KV service.
     func observe(_ execution: Execution, of call: Call)
-    /// Reports what is overdue.
+    /// Reports the expectations that the client has not met in time.
     func evaluate()
     /// Drops all expectations, and what is known of watches, leases and locks.
     func forget()
@@ -41,7 +41,7 @@ final class Client {
     }
 
     var isAlive: Bool { pid == 0 || ProcessEntry(pid) != nil }
-    /// What it still has to do; nil if nothing.
+    /// The first action that a checker still expects from the client; nil if there is none.
     var expectation: String? { checkers.lazy.compactMap { $0.expectation }.first }
 
     func observe(_ observation: Observation) {
@@ -56,7 +56,7 @@ final class Client {
         for checker in checkers { checker.evaluate() }
     }
 
-    /// Ends the checks of a client that has finished, and remarks on those that were not decided.
+    /// Stops checking a client that has finished, and adds a remark for each undecided check.
     func abandonChecks() {
         for checker in checkers {
             checker.evaluate()
@@ -69,7 +69,7 @@ final class Client {
     }
 }
 
-/// What checkers need to report on their client.
+/// Adds the findings of one client's checkers to the journal.
 struct Reporter {
     let client: String
     let lane: Int

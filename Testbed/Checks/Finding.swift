@@ -1,4 +1,4 @@
-// Finding.swift: one mistake of a client, with its evidence.
+// Finding.swift: one bug found in a client, with its evidence.
 // Belongs here: the record. Never here: its formats (Report.swift).
 
 import SimulationShared
@@ -7,11 +7,11 @@ struct Finding {
     let rule: Rule
     let client: String
     let lane: Int
-    /// What the testbed saw, as sentences in the order of time.
+    /// What the testbed observed, as sentences in chronological order.
     let evidence: [String]
     /// Whether the requests could also come from a correct program.
     let isSuspicion: Bool
-    /// The fault that came last before it.
+    /// The most recent fault before the finding.
     let fault: String
     let time = Moment.now
 }

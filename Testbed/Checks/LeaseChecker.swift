@@ -11,14 +11,14 @@ final class LeaseChecker: Checker {
         let id: Int64
         var ttl: UInt64 = 0
         var renewed = Moment.now
-        /// Whether the client has renewed it, and has not canceled that.
+        /// Whether the client has renewed the lease and has not stopped renewing it.
         var isRenewing = false
-        /// A key that is attached to it and is not a lock.
+        /// A key attached to the lease, other than a lock key.
         var key: Bytes?
-        /// The event after which it has not been renewed, and whether the cluster stayed available during it.
+        /// The disruption since which the lease has not been renewed, and whether the cluster stayed available.
         var interruption: (time: Moment, what: String, wasAvailable: Bool)?
         var revokedByTestbed: Moment?
-        /// When the client was told that it no longer exists.
+        /// When the client was notified that the lease no longer exists.
         var notifiedAt: Moment?
         var usesAfterEnd = 0
         var isReplaced = false
@@ -30,10 +30,10 @@ final class LeaseChecker: Checker {
         var needsReplacement: Bool { notifiedAt != nil && key != nil && isRenewing && !isReplaced }
     }
 
-    /// Requests that were on their way when the client was told do not count, and neither do the first retries.
+    /// Uses of a dead lease are ignored for this long after the notification, to allow for requests in flight.
     private static let inFlight = UInt64.seconds(1)
     private static let deadUsesMax = 3
-    /// A renewal is awaited until the lease expires, unless its TTL is longer than this many grace periods.
+    /// The checker waits a full TTL for a renewal only if the TTL is at most this many grace periods.
     private static let gracePeriodsMax: UInt64 = 4
 
     private let reporter: Reporter
@@ -75,7 +75,7 @@ final class LeaseChecker: Checker {
         let call = observation.call
         switch observation {
         case .request(_, let message) where call.method == .leaseRevoke:
-            // After the client was told, revoking is only a clean-up before the replacement.
+            // Revoking a lease that the client knows is dead is only cleanup; a replacement is still expected.
             if let id = LeaseRevokeRequest(valid: message)?.id, leases[id]?.notifiedAt == nil {
                 leases[id] = nil
             }
@@ -102,7 +102,7 @@ final class LeaseChecker: Checker {
         (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
         (lease.isRenewing, lease.interruption) = (method == .leaseKeepAlive, nil)
         guard method == .leaseGrant else { return }
-        // A client may give up a lease whose state it does not know. Its next renewal shows that it has not.
+        // A new grant may mean that the client abandoned its older leases, so expect no renewals until it sends one.
         for old in leases.values where old.notifiedAt == nil {
             (old.isRenewing, old.interruption) = (false, nil)
         }
@@ -145,7 +145,7 @@ final class LeaseChecker: Checker {
         leases[id] = nil
     }
 
-    // MARK: judging
+    // MARK: evaluating
 
     private static func history(_ lease: Lease) -> [String] {
         let verb = lease.isRenewing ? "renewed" : "was granted"

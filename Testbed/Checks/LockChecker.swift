@@ -15,7 +15,7 @@ final class LockChecker: Checker {
 
     private let reporter: Reporter
     private var locks: [Bytes: Lock] = [:]
-    /// Keys that the client wrote while it had a lock key, and while it had none.
+    /// Keys that the client wrote while it had a lock key (`protected`) and while it had none (`unprotected`).
     private var protected: Set<Bytes> = []
     private var unprotected: Set<Bytes> = []
 
@@ -32,7 +32,7 @@ final class LockChecker: Checker {
         }
     }
 
-    /// A lock that is lost, if the client has no other.
+    /// A lock that the client has lost; nil if it still has any lock.
     private var lost: (key: Bytes, time: Moment, revision: Int64)? {
         guard newestLease == nil, let (key, lock) = locks.first, let loss = lock.loss else {
             return nil
@@ -55,7 +55,7 @@ final class LockChecker: Checker {
 
     func observe(_ observation: Observation) {
         switch (observation, observation.call.method) {
-        // These services create the key at once, and respond when it is the oldest.
+        // The lock and election services create the key at once, but respond only when it is the oldest.
         case (.request(let call, _), .lock), (.request(let call, _), .campaign):
             if let lock = call.lock { acquire(lock) }
         case (.ended(let call, let ending), .lock), (.ended(let call, let ending), .campaign):
@@ -76,7 +76,7 @@ final class LockChecker: Checker {
             if execution.succeeded { acquire(lock) }
             return
         }
-        // Releasing a lock ends it, also if the condition failed because the lock was lost.
+        // Deleting the lock key counts as a release, even if the condition failed because the lock was lost.
         for case .deleteRange(let request) in call.txn?.operations ?? [] {
             let bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)
             guard locks.keys.contains(where: { bounds.contains($0) }) else { continue }

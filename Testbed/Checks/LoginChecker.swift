@@ -35,7 +35,7 @@ final class LoginChecker: Checker {
 
     private func refused(_ call: Call) {
         lastRefusal = .now
-        // The call may have been on its way during the login.
+        // Ignore a call that began before the last login, since it still carried the old token.
         guard call.began > lastLogin, !isReported else { return }
         pending = (pending?.time ?? .now, (pending?.count ?? 0) + 1)
     }

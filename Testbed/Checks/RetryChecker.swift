@@ -12,9 +12,7 @@ final class RetryChecker: Checker {
         let time = Moment.now
     }
 
-    /// How long the next fault waits for a retry.
-    ///
-    /// One that comes later within the grace period still counts.
+    /// How long the next fault waits for a retry; a later retry is still checked within the grace period.
     private static let retryWait = UInt64.seconds(3)
 
     private let reporter: Reporter
@@ -26,7 +24,7 @@ final class RetryChecker: Checker {
         lost.flatMap { $0.time.age < Self.retryWait ? "handle a lost response" : nil }
     }
 
-    /// Notes a committed write of which the client has not heard.
+    /// Records a committed write whose response was dropped.
     func dropped(_ execution: Execution, of call: Call) {
         // Repeating a plain put or delete gives the same result, unless it returns the previous value.
         guard let txn = call.txn, !txn.compare.isEmpty || txn.puts.contains(where: { $0.prevKV })
@@ -45,7 +43,7 @@ final class RetryChecker: Checker {
         let hasRead = reads.contains { read in first.keys.contains { read.contains($0.start) } }
         let isRetry = call.txn == first.txn
         if isRetry || hasRead { lost = nil }
-        // A transaction that reads the key when its condition fails is made for retries.
+        // A transaction that reads the key when its condition fails is safe to retry.
         guard isRetry, execution.wrote || !hasRead else { return }
         let result =
             execution.wrote

@@ -1,4 +1,4 @@
-// Rule.swift: the mistakes that the testbed finds, with the consequence and the usual fix of each.
+// Rule.swift: the client bugs that the testbed detects, with the consequence and the usual fix of each.
 // Belongs here: names and texts. Never here: detection (the checkers of this folder).
 
 enum Rule: String, CaseIterable {

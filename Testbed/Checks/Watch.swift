@@ -1,5 +1,5 @@
 // Watch.swift: one watch of a client, from its creation to its end.
-// Belongs here: what it has delivered. Never here: what follows from that (WatchChecker.swift).
+// Belongs here: the revisions it has delivered. Never here: checking the client (WatchChecker.swift).
 
 import Etcd
 import SimulationShared
@@ -17,11 +17,11 @@ final class Watch {
     let bounds: KeyBounds
     let ignoresPuts: Bool
     let created = Moment.now
-    /// The first revision that it delivers.
+    /// The first revision that the watch covers.
     let start: Int64
-    /// The member's revision when it was created.
+    /// The member's revision when the watch was created.
     let headerRevision: Int64
-    /// It has delivered all events up to this revision.
+    /// The revision up to which the watch has delivered all events.
     var delivered: Int64
     private(set) var end: (cause: End, time: Moment)?
 
@@ -33,14 +33,14 @@ final class Watch {
         delivered = start - 1
     }
 
-    /// Whether it ended although the client did not ask for that.
+    /// Whether the watch ended without the client canceling it.
     var isBroken: Bool { end.map { $0.cause != .byClient } ?? false }
     var startsInFuture: Bool { start > headerRevision + 1 }
 
-    /// Only the first cause counts.
+    /// Ends the watch; only the first cause is kept.
     func finish(_ cause: End) { end = end ?? (cause, .now) }
 
-    /// Its life as a sentence.
+    /// The watch's history as a sentence for a finding's evidence.
     var text: String {
         let begin = "At \(created.text) it watched \(bounds.text) from revision \(start)"
         let prefix = "\(begin) on \(call.connection.member.name)"

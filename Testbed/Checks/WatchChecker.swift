@@ -11,7 +11,7 @@ final class WatchChecker: Checker {
     private struct Change {
         let key: Bytes
         let revision: Int64
-        /// The watch for which it was made.
+        /// The watch that is expected to deliver the change.
         let watch: Watch
         let time = Moment.now
 
@@ -20,18 +20,17 @@ final class WatchChecker: Checker {
         }
     }
 
-    /// A client that reads a key this often has switched to polling.
+    /// A client that reads a changed key this many times is assumed to have switched to polling.
     private static let pollsMin = 3
 
     private let reporter: Reporter
-    /// Those that are live, and those that ended since the last fault began, the oldest first.
+    /// The live watches and those that ended since the last fault began, oldest first.
     private var watches: [Watch] = []
     /// By stream, the create requests without a response.
     private var requests: [ObjectIdentifier: [WatchCreateRequest]] = [:]
     /// The keys that were read since the last fault began.
     private var reads: [KeyBounds: (revision: Int64, count: Int)] = [:]
     private var changes: [Change] = []
-    /// Whether the last fault was a restore.
     private var isAfterRestore = false
 
     init(_ reporter: Reporter) { self.reporter = reporter }
@@ -45,7 +44,7 @@ final class WatchChecker: Checker {
         changes.append(Change(key: key, revision: revision, watch: watch))
     }
 
-    /// Forgets what the client has seen, because those revisions are now used again.
+    /// Forgets what the client has seen, because revision numbers are reused after a restore.
     func revisionsRolledBack() {
         (reads, changes, isAfterRestore) = ([:], [], true)
         for watch in watches { watch.delivered = 0 }
@@ -115,7 +114,7 @@ final class WatchChecker: Checker {
         }
     }
 
-    // MARK: judging
+    // MARK: evaluating
 
     private func readCount(_ change: Change) -> Int {
         reads.filter { $0.key.contains(change.key) && $0.value.revision >= change.revision }
@@ -130,7 +129,7 @@ final class WatchChecker: Checker {
             }
     }
 
-    /// The watch of a change, and those that have taken its place.
+    /// The watch that a change was made for, followed by the watches that replaced it.
     private func lineage(_ change: Change) -> [Watch] {
         let first = change.watch
         return [first]
@@ -140,7 +139,7 @@ final class WatchChecker: Checker {
             }
     }
 
-    /// Whether a watch starts beyond all that the client has seen since a restore, so no member's lag explains it.
+    /// Whether a watch starts above every revision seen since a restore, which a lagging member cannot explain.
     private func waitsForLostRevision(_ watch: Watch) -> Bool {
         guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
         let seen =
@@ -191,7 +190,7 @@ final class WatchChecker: Checker {
             reporter.report(.futureRevision, begin + [last.text, end])
         } else if let last = all.last, last.isBroken {
             var end = ["After \(grace) with a healthy cluster, it had no watch of the key."]
-            // A client that is disconnected cannot tell the cluster that it has stopped waiting.
+            // The client may have canceled the watch while disconnected, so a move to other keys is only a suspicion.
             let known = Set(watches.filter { $0.created <= change.time }.map { $0.bounds })
             let other = watches.first { !known.contains($0.bounds) }
             if let other {
@@ -203,7 +202,7 @@ final class WatchChecker: Checker {
         }
     }
 
-    /// A live watch on a connection that has not delivered a change, with the evidence for that.
+    /// Returns a live watch on `connection` that has not delivered an expected change, with the evidence.
     func stuckWatch(on connection: Connection) -> (watch: Watch, evidence: [String])? {
         changes.first {
             $0.watch.call.connection === connection && $0.watch.end == nil && !isLearned($0)

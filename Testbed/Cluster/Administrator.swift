@@ -1,4 +1,4 @@
-// Administrator.swift: the testbed's own requests, which go to the members without passing the proxy.
+// Administrator.swift: the testbed's own requests, which bypass the proxy.
 // Belongs here: etcd's public API, retries and the login. Never here: when they are sent (Injector.swift).
 
 import Calls
@@ -30,7 +30,7 @@ final class Administrator {
         return true
     }
 
-    /// Whether a member responds, and says that it has no leader.
+    /// Whether a member responds and reports that it has no leader.
     func isLeaderless(_ member: Member) async -> Bool {
         guard case .success(let bytes) = await send(.status, LeaderStatus(), to: member)
         else { return false }
@@ -41,8 +41,8 @@ final class Administrator {
 
     /// Changes a key in a range, and returns the key and the revision.
     ///
-    /// The last key, which a list with a limit misses, is written again with its own value and lease, so that the
-    /// program's data stays valid. If the range is empty, a key is created.
+    /// This rewrites the range's last key, which a list with a limit would miss, keeping its value and lease so that
+    /// the program's data stays valid. If the range is empty, a key is created.
     func touch(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
         while true {
             let list = RangeRequest.with {
@@ -85,7 +85,7 @@ final class Administrator {
         try await call(.put, PutRequest.with { ($0.key, $0.value) = (key, Self.value) })
     }
 
-    /// Returns the revision.
+    /// Deletes a key, and returns the resulting revision.
     @discardableResult
     func delete(_ key: Bytes) async throws -> Int64 {
         let request = DeleteRangeRequest.with { $0.key = key }
@@ -95,7 +95,7 @@ final class Administrator {
     func compact(to revision: Int64) async throws {
         let request = CompactionRequest.with { ($0.revision, $0.physical) = (revision, true) }
         try await call(.compact, request, tolerating: .outOfRange)
-        // A member that lags would still serve the old revisions.
+        // A linearizable read makes each member apply the compaction; a lagging one would still serve old revisions.
         for member in members where member.isAvailable { _ = await serves(member) }
     }
 
@@ -143,7 +143,7 @@ final class Administrator {
         }
     }
 
-    /// Tries the available members in turn, until one gives a response that is final.
+    /// Tries the available members in turn, until one succeeds or returns an error that is not transient.
     private func call<Response: DecodedResponse>(_ method: Method, _ request: some WireMessage)
         async throws -> Response
     {
@@ -164,7 +164,7 @@ final class Administrator {
         }
     }
 
-    /// Sends a request, and once more after a login if the member asks for one.
+    /// Sends a request; after an authentication error, logs in and retries once.
     private func send(_ method: Method, _ request: some WireMessage, to member: Member) async
         -> Result<[UInt8], ClientError>
     {
@@ -195,7 +195,7 @@ final class Administrator {
     }
 }
 
-/// Of a StatusResponse, the leader's ID.
+/// A StatusResponse with only the leader's ID decoded.
 private nonisolated struct LeaderStatus: FieldMessage {
     var leader: UInt64 = 0
 

@@ -10,9 +10,7 @@ final class Cluster {
     private let workspace: Workspace
     private var links: [ObjectIdentifier: (ends: [Member?], socket: Socket)] = [:]
 
-    /// Reserves the ports.
-    ///
-    /// If `firstPort` is not 0, clients get it and the next two.
+    /// Reserves the ports; the client ports are `firstPort` and the next two, or free ports if it is 0.
     init(server: String, firstPort: Int, in workspace: Workspace) throws {
         (self.server, self.workspace) = (server, workspace)
         members = try (0..<3).map {
@@ -51,9 +49,7 @@ final class Cluster {
         for member in members { try member.check() }
     }
 
-    /// Partitions a member from its peers.
-    ///
-    /// Clients still reach it.
+    /// Partitions a member from its peers; clients can still reach it.
     func isolate(_ member: Member) {
         member.isIsolated = true
         for link in links.values where link.ends.contains(where: { $0 === member }) {

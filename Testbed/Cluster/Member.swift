@@ -6,7 +6,7 @@ import Lab
 import SimulationShared
 
 final class Member {
-    /// Its lane in the timeline.
+    /// The member's index, which is also its lane in the timeline.
     let index: Int
     /// The ports that the member advertises, where the testbed listens.
     let clientPort: Port
@@ -14,16 +14,16 @@ final class Member {
     /// The ports where the member itself listens.
     let innerClientPort: Port
     let innerPeerPort: Port
-    /// Nil while it is killed.
+    /// Nil while the member is not running.
     private(set) var process: ChildProcess?
     private(set) var isFrozen = false
-    /// Whether it is partitioned from its peers.
+    /// Whether the member is partitioned from its peers.
     var isIsolated = false
     private let directory: String
 
     var name: String { "n\(index + 1)" }
     var logFile: String { "\(directory)/\(name).log" }
-    /// Whether it can take part in a quorum.
+    /// Whether the member can take part in a quorum.
     var isAvailable: Bool { process != nil && !isFrozen && !isIsolated }
 
     init(index: Int, clientPort: Int, directory: String) throws {
@@ -32,7 +32,7 @@ final class Member {
         (innerClientPort, innerPeerPort) = (try Port(), try Port())
     }
 
-    /// Starts it with flags that etcd 3.4 and later have too.
+    /// Starts the server, using only flags that etcd 3.4 and later also accept.
     func start(_ server: String, among members: [Member]) async throws {
         let peers = members.map { "\($0.name)=\($0.peerPort.url)" }.joined(separator: ",")
         let flags = [
@@ -60,7 +60,7 @@ final class Member {
         isFrozen = true
         process.send(SIGSTOP)
         try await wait { ProcessEntry(process.pid)?.isStopped ?? true }
-        // Its other threads stop a moment after the first.
+        // The process's other threads stop shortly after its main thread.
         try await sleep(microseconds: .milliseconds(20))
     }
 
@@ -69,7 +69,7 @@ final class Member {
         process?.send(SIGCONT)
     }
 
-    /// Throws if it has exited without being killed.
+    /// Throws if the process has exited without being killed.
     func check() throws {
         guard let status = process?.status else { return }
         let lines = (System.contents(logFile) ?? "").split(separator: "\n").suffix(10)

@@ -2,7 +2,7 @@
 // Belongs here: its routes. Never here: the syntax of a fault (Scenario.swift).
 //
 //   POST /faults     the body is a fault, such as `kill last 2s`
-//   GET /faults/ID   responds when that fault is over and the clients are judged
+//   GET /faults/ID   responds when that fault is over and the clients have been checked
 //   GET /report      the report so far
 //   POST /forget     a test has ended, so its watches, leases and locks are no longer checked
 
@@ -28,7 +28,6 @@ final class ControlAPI {
         try await port.listen { await self.serve($0) }
     }
 
-    /// Serves one request.
     private func serve(_ socket: Socket) async {
         defer { socket.close() }
         var (reader, words, body) = (HTTP1Reader(), [String](), [UInt8]())
@@ -84,7 +83,7 @@ final class ControlAPI {
             throw TestbedError("the fault `token` needs a scenario with the line `auth on`")
         }
         let fault = injector.add(rule)
-        // The test's next step should meet the fault, unless the fault waits for that step.
+        // Respond only once the fault is in effect or armed, so that the test's next step encounters it.
         if fault.count == 0, fault.wait == 0 {
             try await wait {
                 fault.state == .finished || fault.proof != nil

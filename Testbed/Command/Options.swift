@@ -113,7 +113,7 @@ struct Options {
         }.joined(separator: " ")
     }
 
-    /// The built-in scenario of that name, or else the file.
+    /// Loads the built-in scenario named `scenarioName`, or else the file at that path.
     func loadScenario() throws -> Scenario {
         let builtIn = builtInScenarios.first { $0.key == scenarioName }?.value
         guard let text = builtIn ?? System.contents(scenarioName) else {

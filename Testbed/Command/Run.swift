@@ -1,5 +1,5 @@
 // Run.swift: one run, from starting the cluster to removing its last file.
-// Belongs here: the order of the steps, and the program. Never here: faults (Injector.swift).
+// Belongs here: the order of the steps, and running the program under test. Never here: faults (Injector.swift).
 
 import CTestbed
 import Glibc
@@ -54,7 +54,7 @@ final class Run {
         return signal == 0 ? verdict.rawValue : 128 + signal
     }
 
-    /// Replaces the files of an earlier run, which would otherwise pass for the result of a run that fails.
+    /// Overwrites the output of an earlier run, which could be mistaken for this run's result if this run aborts.
     private static func prepareOutput(_ options: Options) throws {
         guard let directory = options.outputDirectory else { return }
         for end in directory.indices where directory[end] == "/" {
@@ -103,16 +103,14 @@ final class Run {
             options: options, journal: journal, faults: injector.faults,
             programStatus: program.status,
             interruption: signal == 0 ? nil : "interrupted by signal \(signal)")
-        // The program may need the cluster to shut down.
+        // The program may need a healthy cluster in order to shut down.
         try await cluster.heal()
         let spared = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
         try await killDescendants(except: spared, with: SIGTERM)
         return report
     }
 
-    /// Whether all faults are over.
-    ///
-    /// Those that still wait for their triggers get the grace period, and at least 10 s.
+    /// Whether all faults are over; untriggered faults are given up after the grace period, or 10 s if that is longer.
     private func isDone(_ injector: Injector) -> Bool {
         guard injector.active == nil, !injector.isWarmingUp else { return false }
         let areFinished = injector.faults.allSatisfy { $0.state == .finished }
@@ -147,7 +145,7 @@ final class Run {
         return variables
     }
 
-    /// Signals the processes below this one, including daemons, and waits until they have exited.
+    /// Signals all descendant processes, including daemons, and waits up to `exitTime` for them to exit.
     private func killDescendants(except spared: [pid_t], with signal: Int32) async throws {
         var signaled = Set(spared)
         try await wait(atMost: Self.exitTime) {

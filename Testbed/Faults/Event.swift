@@ -1,4 +1,4 @@
-// Event.swift: the things that clients do, which trigger faults.
+// Event.swift: the client actions that can trigger faults.
 // Belongs here: recognizing them. Never here: counting them (Injector.swift).
 
 import Etcd
@@ -7,7 +7,7 @@ import EtcdResponses
 enum Event: String, CaseIterable {
     /// Any request is sent.
     case request
-    /// A put, a delete or a transaction with one of them is sent.
+    /// A put, a delete, or a transaction that contains either is sent.
     case write
     /// A watch is created.
     case watch
@@ -17,9 +17,9 @@ enum Event: String, CaseIterable {
     case lease
     /// A lease is renewed.
     case keepalive
-    /// A lock or an election is asked for.
+    /// A client requests a lock or campaigns in an election.
     case campaign
-    /// Its key is created, or the lock service grants it.
+    /// A lock key is created, or the lock or election service grants a request.
     case lock
     /// A login succeeds.
     case login

@@ -1,4 +1,4 @@
-// Fault.swift: one fault of a run, with the numbers that the seed chose and the proof that it hit.
+// Fault.swift: one fault of a run, with its random parameters and the proof that it hit (affected a client).
 // Belongs here: kinds and state. Never here: what they do (Injector+Network.swift and its siblings).
 
 import Raft
@@ -31,26 +31,26 @@ final class Fault {
 
     let kind: FaultKind
     let event: Event
-    /// Which occurrence of the event triggers it; 0 if it needs none.
+    /// Which occurrence of `event` triggers the fault; 0 if it starts immediately.
     let count: UInt64
     let wait: UInt64
-    /// Nil leaves the duration to the kind.
+    /// In microseconds; nil uses the default of the fault's kind.
     let duration: UInt64?
-    /// Whether the run fails if it does not hit.
+    /// Whether the run fails if this fault affects no client.
     let isRequired: Bool
     var state = State.waiting
     var eventsSeen: UInt64 = 0
-    /// The call that triggered it.
+    /// The call that triggered the fault.
     var call: Call?
     var began = Moment.never
-    /// Whether it is in place, although no client has met it yet.
+    /// Whether the fault is in effect, even if no client has encountered it yet.
     var isInEffect = false
-    /// What shows that it affected a client; nil if nothing does.
+    /// The evidence that the fault affected a client; nil if there is none.
     var proof: String?
-    /// Why it did not hit, if it ran to its end.
+    /// Why the fault affected no client, if it ran to completion.
     var failure: String?
 
-    /// - Parameter isImmediate: whether a rule without `after` needs no event.
+    /// - Parameter isImmediate: whether a rule without `after` starts at once instead of on its default event.
     init(
         _ rule: FaultRule, using random: inout SeededGenerator, isRequired: Bool,
         isImmediate: Bool = false
@@ -83,7 +83,7 @@ final class Fault {
     }
 }
 
-/// Ends a fault that has nothing to act on.
+/// Thrown to end a fault that found no target.
 struct Miss: Error {
     let reason: String
 }

@@ -83,7 +83,7 @@ extension Injector {
         try await sleep(microseconds: fault.duration ?? .seconds(2))
         try await proxy.pausing {
             try await restart(others)
-            // A client that has resumed on the survivor is judged by its new watch.
+            // A client that has resumed on the surviving member is checked on its new watch instead.
             let broken = watches.filter { old in
                 old.isBroken && !liveWatches.contains { $0.bounds == old.bounds }
             }
@@ -95,7 +95,7 @@ extension Injector {
         async throws
     {
         interruptLeases(on: connections)
-        // A leader renews leases until it notices that it has no quorum.
+        // Repeat afterward, because a leader keeps renewing leases until it notices that it has no quorum.
         defer { interruptLeases(on: connections) }
         let isLost = try await wait(atMost: .seconds(30)) {
             await cluster.admin.isLeaderless(member)

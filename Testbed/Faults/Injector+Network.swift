@@ -5,11 +5,11 @@ import Etcd
 import SimulationShared
 
 extension Injector {
-    /// A call that has been open this long is a stream, or waits for something.
+    /// A call that has been open this long is assumed to be a stream or a blocking call.
     private static let streamAge = UInt64.milliseconds(250)
 
     func reset(_ fault: Fault) async throws {
-        // Resetting an idle connection causes no error, so without a stream it waits for the next request.
+        // Resetting an idle connection causes no error, so without an open stream the fault waits for a request.
         var held: Connection?
         interception = { call in
             guard fault.event != .keepalive || call.method == .leaseKeepAlive else { return false }
@@ -44,7 +44,7 @@ extension Injector {
         let connection = try await connection(for: fault)
         begin(fault, lanes: [connection.client.lane])
         (connection.hold, fault.isInEffect) = (.everything, true)
-        // Its bytes are lost, so it cannot continue.
+        // The connection cannot resume after bytes were discarded.
         defer { connection.reset() }
         interruptLeases(on: [connection])
         try await changeKeys(of: liveWatches.filter { $0.call.connection === connection })
@@ -59,14 +59,11 @@ extension Injector {
         guard fault.proof != nil else { throw Miss(reason: "\(connection.name) was idle") }
     }
 
-    /// Waits for the fault's duration.
-    ///
-    /// Without one, it waits until the clients leave the connections, and reports
-    /// those that do not.
+    /// Waits for the fault's duration; without one, waits for clients to close the connections and reports stuck ones.
     func awaitDetection(of fault: Fault, on connections: [Connection], proving: () -> Void)
         async throws
     {
-        // Go's gRPC pings every 10 s at most, and by default waits 20 s for the response.
+        // Go's gRPC pings at most once per 10 s, and by default waits 20 s for the acknowledgment.
         let limit = fault.duration ?? 3 * journal.grace
         try await wait(atMost: limit) {
             proving()

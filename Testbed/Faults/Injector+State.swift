@@ -23,7 +23,7 @@ extension Injector {
         }
     }
 
-    /// The number of revisions that a restore loses at least.
+    /// The minimum number of revisions that a restore rolls back.
     private static let lostRevisions = 20
 
     func restore(_ fault: Fault) async throws {
@@ -61,7 +61,7 @@ extension Injector {
         fault.proof = "ended lease \(String(lease, radix: 16))"
     }
 
-    /// A client cannot tell a revoked lease from one that expired while it was paused.
+    /// Simulates expiry: a client cannot distinguish a revoked lease from one that expired while it was paused.
     private func revoke(_ lease: Int64, of client: Client) async throws {
         client.leases.willRevoke(lease)
         try await proxy.pausing {
@@ -76,7 +76,7 @@ extension Injector {
         lock?.queue.map { Bytes($0 + "testbed".utf8) }
     }
 
-    /// Puts a rival ahead of the next candidate.
+    /// Arranges for a competing key to be queued ahead of the next lock or election request.
     func armRival(_ fault: Fault) {
         fault.call = nil
         interception = { [self] call in

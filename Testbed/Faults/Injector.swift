@@ -11,9 +11,9 @@ final class Injector {
     let journal: Journal
     private(set) var faults: [Fault] = []
     private(set) var active: Fault?
-    /// When the last fault finished, a trigger came closer, or the run began.
+    /// When the last fault finished, an event last counted toward a trigger, or the run began.
     private(set) var idleSince = Moment.now
-    /// What the active fault does to the next request that it applies to; true once it has done it.
+    /// The active fault's hook, called for each request until it returns true.
     var interception: ((Call) async throws -> Bool)?
     /// Set if the cluster fails, which ends the run.
     private(set) var failure: (any Error)?
@@ -28,7 +28,7 @@ final class Injector {
             startNext()
         }
     }
-    /// The latest call of each event.
+    /// The most recent call for each kind of event.
     private var latest: [Event: Call] = [:]
 
     init(_ scenario: Scenario, seed: UInt64, _ cluster: Cluster, _ proxy: Proxy, _ journal: Journal)
@@ -80,7 +80,7 @@ final class Injector {
             let fault = faults.first(where: { $0.state == .triggered })
         else { return }
         (active, fault.state) = (fault, .active)
-        // Without a wait, the request that is the trigger can be intercepted.
+        // Arm synchronously if there is no delay, so that the triggering request itself can be intercepted.
         if fault.wait == 0 { arm(fault) }
         task = Task {
             do {
@@ -124,7 +124,7 @@ final class Injector {
         try await cluster.heal()
         journal.endFault()
         try await wait { proxy.isSettled }
-        // Under the prefix of a lock, such a key would block all candidates.
+        // A key that the testbed created under a lock's prefix would block all candidates for the lock.
         try await cluster.admin.deleteCreatedKeys()
     }
 
@@ -148,7 +148,7 @@ final class Injector {
 
     // MARK: targets
 
-    /// Waits for the grace period until there is something to act on.
+    /// Polls `search` until it returns a target; throws `Miss` after the grace period.
     func find<Target>(_ what: String, _ search: () -> Target?) async throws -> Target {
         var target: Target?
         try await wait(atMost: journal.grace) {
@@ -159,14 +159,14 @@ final class Injector {
         return target
     }
 
-    /// The calls of the trigger, and of the latest event like it.
+    /// The call that triggered the fault, and the most recent call with the same kind of event.
     private func calls(of fault: Fault) -> [Call] {
         [fault.call, latest[fault.event]].compactMap { $0 }
     }
 
-    /// The open connection that is closest to the trigger.
+    /// The open connection most closely related to the fault's trigger.
     ///
-    /// For any request, one that is in use is preferred.
+    /// If the trigger is the generic `request` event, a connection with a watch or keepalive stream is preferred.
     func closestConnection(to fault: Fault) -> Connection? {
         var calls = calls(of: fault)
         if fault.event == .request {
@@ -210,9 +210,7 @@ final class Injector {
         journal.beginFault(fault.text, lanes: lanes)
     }
 
-    /// Changes a key of each watch, and expects its client to learn of that.
-    ///
-    /// Returns the last revision.
+    /// Changes a key in each watch's range, expects its client to learn of the change, and returns the last revision.
     @discardableResult
     func changeKeys(of watches: [Watch]) async throws -> Int64 {
         var changes: [KeyBounds: (key: Bytes, revision: Int64)] = [:]
@@ -229,10 +227,10 @@ final class Injector {
         return changes.values.map { $0.revision }.max() ?? 0
     }
 
-    /// The number of watches for which one fault changes keys, during which requests may be delayed.
+    /// The maximum watches for which one fault changes keys, since client requests may be paused meanwhile.
     private static let watchesMax = 50
 
-    /// Expects the clients of some connections to go on renewing their leases.
+    /// Expects the clients of these connections to keep renewing their leases.
     func interruptLeases(on connections: [Connection], wasAvailable: Bool = false) {
         for connection in connections {
             connection.client.leases.interrupt(wasAvailable: wasAvailable)

@@ -13,7 +13,7 @@ struct Scenario {
     /// How long a client may take to recover once the cluster is healthy.
     var grace = UInt64.seconds(15)
     var hasAuthentication = false
-    /// Whether the seed orders the faults, and the run passes although some of them do not hit.
+    /// Whether the faults are shuffled, and the run passes if at least one of them affects a client.
     var acceptsAnyFault = false
 
     init(_ text: String, file: String) throws(ScenarioError) {
@@ -42,7 +42,7 @@ struct Scenario {
 /// One `fault` line.
 struct FaultRule {
     let kind: FaultKind
-    /// The event that triggers it, and which occurrence; nil for the kind's usual event.
+    /// The triggering event and which occurrence of it; nil uses the kind's default event.
     var trigger: (event: Event, count: ClosedRange<UInt64>)?
     var wait: ClosedRange<UInt64> = 0...0
     var duration: ClosedRange<UInt64>?

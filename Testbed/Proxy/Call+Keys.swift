@@ -78,7 +78,7 @@ struct LockKey {
 }
 
 extension Call {
-    /// The lock that the call asks for: by the lock or election service, or by creating a key with a lease.
+    /// The lock that the call requests, through the lock or election service or by creating a key with a lease.
     var lock: LockKey? {
         if method == .lock || method == .campaign, let request = LockRequest(valid: request) {
             let key = request.name.array + "/\(String(request.lease, radix: 16))".utf8
@@ -105,7 +105,7 @@ extension Call {
     }
 }
 
-/// What a request of the KV service did.
+/// The operations that a KV request executed, with their results.
 struct Execution {
     let revision: Int64
     let succeeded: Bool
@@ -121,7 +121,7 @@ struct Execution {
         case .range:
             let range = DecodedRangeResponse(valid: response) ?? .empty
             (result.header, result.responses) = (range.header, [.range(range)])
-        // Its parts are not decoded: the first one counts as the whole list.
+        // The chunks of a streamed range are not decoded; the first chunk counts as a read of the whole range.
         case .rangeStream: result.responses = [.range(.empty)]
         default:
             (result.header, result.responses) = (DecodedHeaderOnlyResponse(valid: response)?.header, [.none])

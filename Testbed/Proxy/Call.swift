@@ -6,11 +6,10 @@ import Etcd
 import SimulationShared
 
 final class Call {
-    /// How a call ended.
     enum Ending: Equatable {
-        /// The server finished it.
+        /// The server finished the call.
         case status(RPCStatus)
-        /// The client canceled it, or closed the connection.
+        /// The client canceled the call, or closed the connection.
         case canceled
         /// The connection or the stream broke.
         case broken
@@ -35,9 +34,7 @@ final class Call {
     }
 }
 
-/// One step of a call.
-///
-/// Messages are in protobuf.
+/// One step of a call; messages are encoded as protobuf.
 enum Observation {
     case request(Call, [UInt8])
     case response(Call, [UInt8])
@@ -50,7 +47,7 @@ enum Observation {
     }
 }
 
-/// Bytes from a member, with what the client learns from them.
+/// Bytes from a member, with the observations to report once they are delivered to the client.
 struct Segment {
     let bytes: [UInt8]
     var call: Call?
@@ -59,9 +56,7 @@ struct Segment {
     var canBeOvertaken = false
 }
 
-/// Follows the calls in a connection's bytes.
-///
-/// What it cannot read, it passes on unobserved.
+/// Decodes the calls in a connection's bytes; bytes that cannot be decoded are forwarded without observations.
 protocol Observer: AnyObject {
     func readFromClient(_ bytes: [UInt8], on connection: Connection) -> [Observation]
     func readFromMember(_ bytes: [UInt8]) -> [Segment]

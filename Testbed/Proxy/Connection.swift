@@ -1,11 +1,11 @@
-// Connection.swift: one client connection on its way through the proxy.
+// Connection.swift: one client connection through the proxy.
 // Belongs here: forwarding, withholding and resetting. Never here: when that happens (Injector.swift).
-// Invariant: no byte is changed or made up, so a client sees only what a server and a network can do.
+// Invariant: no byte is altered or injected, so a client sees only what a real server and network could produce.
 
 import SimulationShared
 
 final class Connection {
-    /// What is kept from the client.
+    /// The traffic that the proxy withholds.
     enum Hold {
         case nothing
         /// The messages of one call.
@@ -24,7 +24,7 @@ final class Connection {
     private(set) var calls: [ObjectIdentifier: Call] = [:]
     private(set) var lastRequest = Moment.zero
     private(set) var withheld: [Segment] = []
-    /// Bytes of the client that a black hole has discarded.
+    /// Bytes from the client that were discarded while `hold` was `.everything`.
     private(set) var discardedBytes = 0
     var hold = Hold.nothing
 
@@ -41,9 +41,7 @@ final class Connection {
         (outer, inner) = ends
     }
 
-    /// Forwards until either side closes.
-    ///
-    /// The client's first bytes have been read already.
+    /// Forwards until either side closes; `first` holds the bytes already read from the client.
     func run(_ observer: any Observer, first: [UInt8]) async {
         self.observer = observer
         Task { await forwardResponses() }
@@ -82,7 +80,7 @@ final class Connection {
             return withheld.append(segment)
         case .stream(let call) where segment.call === call:
             if segment.canBeOvertaken { return withheld.append(segment) }
-            // The stream ends, and its end cannot wait.
+            // This segment, such as the stream's trailers, cannot be delayed, so deliver the withheld ones first.
             deliverWithheld(to: &output)
         default: break
         }
@@ -113,7 +111,7 @@ final class Connection {
         proxy.report(observation)
     }
 
-    /// Delivers what was withheld, and withholds nothing more.
+    /// Delivers the withheld segments, and stops withholding.
     func release() async {
         var output: [UInt8] = []
         hold = .nothing
@@ -122,9 +120,7 @@ final class Connection {
         if memberHasClosed { close(.broken) }
     }
 
-    /// Breaks the connection, as a failed host or a firewall would.
-    ///
-    /// What was withheld is lost.
+    /// Resets the connection as a failed host or a firewall would; withheld segments are lost.
     func reset() {
         outer.reset()
         close(.broken)

@@ -1,6 +1,6 @@
-// FrameReader.swift: cuts one direction of an HTTP/2 connection into frames, and decodes their headers.
+// FrameReader.swift: splits one direction of an HTTP/2 connection into frames, and decodes their headers.
 // Belongs here: framing and HPACK. Never here: calls (GRPCObserver.swift).
-// Source: RFC 9113, sections 4 and 6. An nghttp2 session would answer pings and settings, which the member must do.
+// Source: RFC 9113, sections 4 and 6. An nghttp2 session would acknowledge pings and settings in the member's stead.
 
 import CNGHTTP2
 
@@ -30,7 +30,7 @@ final class FrameReader {
 
     init() {
         nghttp2_hd_inflate_new(&inflater)
-        // The two ends negotiate the size of the table, and any size is accepted here.
+        // The client and the member negotiate the HPACK table size, so this passive decoder allows a large one.
         nghttp2_hd_inflate_change_table_size(inflater, 1 << 24)
     }
 

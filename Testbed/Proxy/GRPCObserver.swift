@@ -46,7 +46,7 @@ final class GRPCObserver: Observer {
             var segment = Segment(bytes: frame.bytes, call: stream.call)
             switch frame.content {
             case .data(let bytes):
-                // Headers cannot be overtaken, because each block changes the state of HPACK.
+                // Only DATA frames may be reordered, because each header block changes the HPACK state.
                 segment.canBeOvertaken = true
                 segment.observations = Self.messages(bytes, &stream.responses).map {
                     .response(stream.call, $0)

@@ -20,7 +20,7 @@ final class GatewayObserver: Observer {
     private var fromMember = HTTP1Reader()
     /// The exchange whose request is arriving.
     private var newest: Exchange?
-    /// Those without a complete response, the oldest first; nil for paths outside the gateway.
+    /// Exchanges without a complete response, oldest first; an element is nil for a path outside the gateway.
     private var exchanges: [Exchange?] = []
 
     func readFromClient(_ bytes: [UInt8], on connection: Connection) -> [Observation] {
@@ -62,7 +62,7 @@ final class GatewayObserver: Observer {
             switch part {
             case .head: break
             case .body(let bytes):
-                // A stream has one message in each line.
+                // A streaming response has one message per line.
                 let lines = bytes.split(
                     separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
                 for (index, line) in lines.enumerated() {
@@ -89,7 +89,7 @@ final class GatewayObserver: Observer {
         return Self.messages(text, exchange.route.response).map { .response(exchange.call, $0) }
     }
 
-    /// The error that a text reports, in the form of any release of etcd.
+    /// Parses a JSON error response in the format of any etcd release; nil if the text is not an error.
     private static func status(in text: [UInt8]) -> RPCStatus? {
         guard text.starts(with: #"{"error""#.utf8) || text.starts(with: #"{"code""#.utf8) else {
             return nil

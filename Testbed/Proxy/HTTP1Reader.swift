@@ -1,4 +1,4 @@
-// HTTP1Reader.swift: cuts one direction of an HTTP/1.1 connection into heads and bodies.
+// HTTP1Reader.swift: splits one direction of an HTTP/1.1 connection into heads and bodies.
 // Belongs here: framing. Never here: validation, which is left to the member.
 // Source: RFC 9112. NIO's parser needs a channel pipeline, which is bound to a thread, unlike the main actor.
 
@@ -58,7 +58,7 @@ struct HTTP1Reader {
             lines.append(text)
             headBytes += text.utf8.count
         case .head where !lines.isEmpty: takeHead(&parts)
-        // An empty line is the end of the previous chunk.
+        // Empty lines are skipped, since one ends each chunk.
         case .chunkSize where !text.isEmpty:
             let size = Int(text.prefix { $0.isHexDigit }, radix: 16)
             state = size.map { $0 == 0 ? .trailers : .body($0, isChunk: true) } ?? .unreadable

@@ -1,4 +1,4 @@
-// Proxy.swift: stands between the program and the members, and tells the checks what passes.
+// Proxy.swift: sits between the program and the members, and reports their traffic to the checkers.
 // Belongs here: accepting connections, and finding their clients. Never here: forwarding (Connection.swift).
 
 import Glibc
@@ -9,7 +9,7 @@ final class Proxy {
     private(set) var connections: [Connection] = []
     /// The processes that have connected and still run.
     private(set) var clients: [Client] = []
-    /// Told of each observation after the checks.
+    /// Called for each observation, after the checkers have seen it.
     var onObservation: (Observation) -> Void = { _ in }
     /// Awaited before a request is forwarded.
     var intercept: (Call) async -> Void = { _ in }
@@ -23,7 +23,7 @@ final class Proxy {
 
     init(_ journal: Journal) { self.journal = journal }
 
-    /// Whether all clients are judged.
+    /// Whether no checker is still waiting for a client to act.
     var isSettled: Bool { exited == nil && clients.allSatisfy { $0.expectation == nil } }
 
     func listen(for member: Member) async throws {
@@ -76,7 +76,7 @@ final class Proxy {
         await connection.run(observer, first: first)
     }
 
-    /// All connections whose process cannot be found count as one client, with the ID 0.
+    /// Finds the client process of a socket; all connections of unknown processes share one client with PID 0.
     private func client(of socket: Socket) -> Client {
         let pid =
             ProcessTable.owner(of: socket, among: clients.map { $0.pid })
@@ -120,7 +120,6 @@ final class Proxy {
         exited = nil
     }
 
-    /// Ends the checks of all clients.
     func abandonChecks() {
         for client in clients { client.abandonChecks() }
         exited = nil

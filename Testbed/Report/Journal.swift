@@ -4,9 +4,9 @@
 import SimulationShared
 
 final class Journal {
-    /// Clients beyond these share the last lane.
+    /// The maximum lanes in the timeline; further clients share the last lane.
     private static let lanesMax = 8
-    /// Lines that are kept before the first finding, and again after it.
+    /// The maximum timeline rows kept before the first finding; twice as many are kept once there is one.
     private static let linesMax = 20_000
     private static let remarksMax = 20
 
@@ -54,7 +54,7 @@ final class Journal {
         note("the cluster is healthy")
     }
 
-    /// Adds a finding, unless the client has one of this rule from the same fault.
+    /// Adds a finding, unless the same client, rule and fault already have one.
     func add(_ finding: Finding) {
         let isKnown = findings.contains {
             ($0.rule, $0.client, $0.fault) == (finding.rule, finding.client, finding.fault)
@@ -68,7 +68,7 @@ final class Journal {
         add(.broken, "\(name): \(finding.rule.consequence)", on: finding.lane)
     }
 
-    /// Accepts no more findings: what a program does while it is stopped is not judged.
+    /// Stops accepting findings, so that the program's behavior during shutdown is not checked.
     func close() {
         note("the run ends")
         isClosed = true

@@ -42,7 +42,7 @@ extension Report {
         }
         return Self.object([
             "verdict": quoted(verdict.name), "scenario": quoted(options.scenarioName),
-            // As text, because many parsers round large numbers.
+            // The seed is a string, because many JSON parsers round large numbers.
             "seed": quoted("\(options.seed)"), "command": quoted(options.command),
             "program_status": programStatus.map { "\($0)" } ?? "null",
             "faults": Self.list(faults.map { json(of: $0) }), "findings": Self.list(findings),

@@ -1,5 +1,5 @@
 // Report.swift: the result of a run, its exit status and its summary.
-// Belongs here: the verdict, and the text for people. Never here: files (Report+Files.swift).
+// Belongs here: the verdict, and the human-readable summary. Never here: files (Report+Files.swift).
 
 struct Report {
     /// The cases are in the order of their precedence, and their values are the exit statuses.
@@ -24,17 +24,17 @@ struct Report {
     let options: Options
     let journal: Journal
     let faults: [Fault]
-    /// Nil while the program runs, and if the testbed stopped it.
+    /// The program's exit status; nil while it runs, or if the testbed stopped it.
     var programStatus: Int32?
-    /// Why the run did not reach its end.
+    /// Why the run ended early; nil if it completed.
     var interruption: String?
 
-    /// With `--stop`, the program must run until it is stopped.
+    /// Whether the program exited with an error, or, with `--stop`, exited before the testbed stopped it.
     var hasProgramFailed: Bool { programStatus.map { $0 != 0 || options.stopsProgram } ?? false }
 
     func fails(_ finding: Finding) -> Bool { options.isStrict || !finding.isSuspicion }
 
-    /// Whether a fault's miss fails the run: it is required, or no other one hit.
+    /// Whether a fault fails the run by affecting no client: it was required, or no other fault affected one either.
     func isMissed(_ fault: Fault) -> Bool {
         fault.proof == nil && (fault.isRequired || faults.allSatisfy { $0.proof == nil })
     }

@@ -5,7 +5,7 @@ import Calls
 import Etcd
 import EtcdResponses
 
-/// A text in which characters that a terminal or XML would interpret are escaped.
+/// Escapes the characters that a terminal or XML parser would interpret.
 func printable(_ text: String) -> String {
     text.unicodeScalars.map { scalar in
         switch scalar.properties.generalCategory {

@@ -7,14 +7,15 @@ import Machine
 
 final class ChildProcess {
     private(set) var pid: pid_t = 0
-    /// Its exit status as shells report it; nil while it runs.
+    /// The exit status as shells report it; nil while the process runs.
     private(set) var status: Int32?
 
     /// Starts a program from PATH.
     ///
     /// - Parameters:
-    ///   - output: a file to which its output is appended. It then has no terminal; with nil it shares the testbed's.
-    ///   - input: a descriptor for its standard input. Such a process outlives the testbed, and sees the end of it.
+    ///   - output: a file to append the output to, detaching the process from the terminal; nil shares the testbed's.
+    ///   - input: a descriptor for standard input. If set, the process outlives the testbed, so that it can react to
+    ///     EOF.
     init(
         _ arguments: [String], environment: [String: String], output: String? = nil,
         input: Int32? = nil
@@ -25,7 +26,7 @@ final class ChildProcess {
         defer { if file >= 0 { close(file) } }
         let variables = environment.map { "\($0)=\($1)" }
         let result: pid_t = await withCheckedContinuation { continuation in
-            // The kernel kills the child when this thread ends, so the thread waits for it.
+            // The kernel kills the child when this thread exits, so the thread waits for the child.
             _ = SystemThread {
                 let pid = Self.start(arguments, variables, input: input ?? -1, output: file)
                 continuation.resume(returning: pid)
@@ -50,7 +51,7 @@ final class ChildProcess {
         return pid > 0 ? pid : -errno
     }
 
-    /// Until this runs, no other process can get the ID, so signals cannot go astray.
+    /// Reaps the child; until then its PID cannot be reused, so `send` never signals an unrelated process.
     private func reap(_ pid: pid_t) {
         var raw: Int32 = 0
         waitpid(pid, &raw, 0)

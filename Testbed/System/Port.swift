@@ -5,14 +5,14 @@ import Glibc
 import NIOCore
 import NIOPosix
 
-/// A socket that is bound but never listens keeps the port from other programs while its member is down.
+/// A port reserved by a bound socket that never listens, so other programs cannot take it while its member is down.
 final class Port {
     let number: Int
     private var listener: (any Channel)?
 
     var url: String { "http://127.0.0.1:\(number)" }
 
-    /// Reserves a port; 0 takes a free one.
+    /// Reserves a port; 0 chooses a free one.
     init(_ wanted: Int = 0) throws {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         var isOn: Int32 = 1

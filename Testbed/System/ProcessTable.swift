@@ -1,4 +1,4 @@
-// ProcessTable.swift: what the kernel tells about processes and their sockets.
+// ProcessTable.swift: the kernel's information about processes and their sockets.
 // Belongs here: reading /proc. Never here: starting processes (ChildProcess.swift).
 
 import CTestbed
@@ -27,7 +27,7 @@ struct ProcessEntry {
 }
 
 enum ProcessTable {
-    /// All running processes below this one.
+    /// All running descendants of this process.
     static var descendants: [pid_t] {
         let children = Dictionary(grouping: all.compactMap { ProcessEntry($0) }) { $0.parent }
         var found = [getpid()]

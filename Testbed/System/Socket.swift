@@ -23,7 +23,7 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
         remotePort = channel.remoteAddress?.port ?? 0
     }
 
-    /// Takes over a channel, on its event loop.
+    /// Configures a channel and adds a `Socket` as its handler; call this on the channel's event loop.
     static func attach(to channel: any Channel) throws -> Socket {
         let socket = Socket(channel)
         try channel.syncOptions?.setOption(.autoRead, value: false)
@@ -33,7 +33,7 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
         return socket
     }
 
-    /// Nil if the connection is refused.
+    /// Connects to a loopback port; nil if the connection fails.
     static func connect(to port: Int) async -> Socket? {
         do {
             let address = try SocketAddress(ipAddress: "127.0.0.1", port: port)

@@ -1,5 +1,5 @@
 // TestbedError.swift: why a run cannot start or continue.
-// Belongs here: the error. Never here: mistakes of clients (Finding.swift).
+// Belongs here: the error. Never here: bugs found in clients (Finding.swift).
 
 import Glibc
 

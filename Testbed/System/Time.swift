@@ -7,7 +7,7 @@ import SimulationShared
 private let start = MonotonicClock.nanoseconds
 
 extension Moment {
-    /// The time since it was first asked for.
+    /// The time elapsed since the first use of this property.
     static var now: Moment {
         let start = start
         return Moment(microseconds: (MonotonicClock.nanoseconds - start) / 1000)
@@ -44,7 +44,7 @@ func wait(atMost limit: UInt64 = .max, until condition: () async throws -> Bool)
     return true
 }
 
-/// Runs work that blocks on a thread of its own.
+/// Runs blocking work on a dedicated thread.
 func onThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
     await withCheckedContinuation { continuation in
         _ = SystemThread { continuation.resume(returning: work()) }

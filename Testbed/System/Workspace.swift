@@ -6,15 +6,13 @@ import Machine
 
 final class Workspace {
     let path: String
-    /// A shell that cleans up when its input ends, which also happens if the testbed is killed.
+    /// A shell that cleans up when its standard input closes, which also happens if the testbed is killed.
     let cleaner: ChildProcess
     private let pipeEnd: Int32
 
-    /// A variable with the path, by which the cleaner finds the processes that the program has started.
+    /// The environment variable, set to `path`, by which the cleaner finds the processes that the program started.
     static let marker = "MARTLET_TESTBED_RUN"
-    /// The environment of helpers and members.
-    ///
-    /// Variables such as `ETCD_DATA_DIR` must not reach them.
+    /// The minimal environment of helpers and members, which must not inherit variables such as `ETCD_DATA_DIR`.
     static let environment = ["PATH": ProcessArguments.environment["PATH"] ?? "/usr/bin:/bin"]
 
     init() async throws {
@@ -38,7 +36,7 @@ final class Workspace {
             output: "/dev/null", input: ends[0])
     }
 
-    /// Runs a helper, such as `cp`, to its end.
+    /// Runs a helper, such as `cp`, and throws if it fails.
     func run(_ arguments: String...) async throws {
         let helper = try await ChildProcess(arguments, environment: Self.environment)
         guard try await helper.waitForExit() == 0 else {

@@ -1,5 +1,5 @@
-// BackupCommands.swift: shows and proves what a continuous backup can restore.
-// Belongs here: what is said, and the exit status. Never here: reading the archive (Offline/Archive).
+// BackupCommands.swift: lists and verifies what a continuous backup can restore.
+// Belongs here: the output and the exit status. Never here: reading the archive (Offline/Archive).
 
 internal import Etcd
 internal import Glibc
@@ -31,7 +31,7 @@ struct BackupCommands {
         ) { (command) throws(CommandError) in try command.verify() },
     ]
 
-    /// How long the archive is given beyond its objective to reach a scheduled backup.
+    /// The time, beyond the RPO, that the archive gets to catch up with a scheduled backup.
     private static let graceSeconds: Int64 = 5
 
     private let catalog: ArchiveCatalog
@@ -61,7 +61,7 @@ struct BackupCommands {
 
     private var timelines: [UInt64] { named.timeline.map { [$0] } ?? catalog.timelines }
 
-    /// What a restore without `--to` returns.
+    /// The target of a restore without `--to`.
     private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, CommandError> {
         Result { () throws(CommandError) in try catalog.resolve(nil, on: named.timeline) }
     }
@@ -73,7 +73,7 @@ struct BackupCommands {
         }
     }
 
-    /// Prints the heading of a timeline, and returns its fields.
+    /// Prints the heading of a timeline, and returns the same information as JSON fields.
     private func printHeading(_ timeline: UInt64) -> [(String, JSON)] {
         let parent = catalog.chains.parent(of: timeline)
         let origin = parent.map {
@@ -95,7 +95,7 @@ struct BackupCommands {
             describe(chains)
             return JSON(fields + [("chains", JSON(chains.map(json)))])
         }
-        // Within a timeline, the revision tells more than a clock.
+        // Within a timeline, revisions order backups more reliably than timestamps.
         let latest = catalog.scheduled.filter { $0.timeline == catalog.scheduled.last?.timeline }
         if let last = latest.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) }) {
             output.printLine(
@@ -121,7 +121,7 @@ struct BackupCommands {
                 + Self.fields(newest))
     }
 
-    /// - Parameter chains: of one timeline, oldest first.
+    /// - Parameter chains: the chains of one timeline, oldest first.
     private func describe(_ chains: [ArchiveChain]) {
         var previous: (chain: ArchiveChain, revision: Int64)?
         for chain in chains {
@@ -224,7 +224,7 @@ struct BackupCommands {
         output.printLine("all files are intact")
     }
 
-    /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
+    /// Like `newest(in:)`, but waits up to the RPO for the archive to catch up with a newer scheduled backup.
     private func newestOnceCaughtUp() throws(CommandError) -> Result<ArchiveTarget, CommandError> {
         var catalog = catalog
         while case .failure = newest(in: catalog), let chain = catalog.chains.first,
@@ -234,7 +234,7 @@ struct BackupCommands {
             let manifest = try withArchiveErrors { [catalog] () throws(ArchiveError) in
                 try chain.intactManifest(of: base, in: catalog.store)
             }
-            // Older releases do not record it.
+            // Older releases do not record the RPO.
             let rpo =
                 manifest.flatMap {
                     $0.rpoMilliseconds == 0 ? nil : Int64($0.rpoMilliseconds / 1000)

@@ -1,6 +1,6 @@
 // ClusterArchiveCommands.swift: the backup commands that talk to a running cluster.
-// Belongs here: their requests, waiting, and what is said. Never here: reading the archive (Offline/Archive).
-// Source: the commands "check" and "backup" of pgBackRest, for what they prove.
+// Belongs here: their requests, waiting and output. Never here: reading the archive (Offline/Archive).
+// Source: pgBackRest's commands "check" and "backup", for the guarantees that they give.
 
 internal import Calls
 internal import Etcd
@@ -43,7 +43,7 @@ struct ClusterArchiveCommands {
 
     private static let pollMicroseconds: UInt32 = 500_000
 
-    /// How long an attempt may go on after `--wait`.
+    /// How long the last attempt may run after `--wait` has expired.
     private static let attemptMilliseconds: UInt64 = 10_000
 
     private let flags: CommandFlags
@@ -211,18 +211,18 @@ struct ClusterArchiveCommands {
     private static let unsupportedMessage =
         "the leader or this endpoint runs an older release, or is not Martlet"
 
-    /// Those of the members that respond.
+    /// The reports of the members that respond.
     private func reports() throws(CommandError) -> [MemberReport] {
         (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
     }
 
-    /// The same, after a request through the log has shown that the cluster lets the caller use these commands.
+    /// The members' reports, after a request through the Raft log has confirmed that the caller is authorized.
     private func authorizedReports() throws(CommandError) -> [MemberReport] {
         _ = try sendRequest(.read)
         return try reports()
     }
 
-    /// What the members that write the archive say of it.
+    /// The archive progress reported by each member that currently writes the archive.
     private func writers() throws(CommandError) -> [ArchiveProgress] {
         try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
     }
@@ -248,11 +248,11 @@ struct ClusterArchiveCommands {
         RowText.line(reports.first?.members.first { $0.id == member }?.name ?? member.idText)
     }
 
-    /// Repeats an attempt until it succeeds; after `--wait`, its last error is the command's.
+    /// Repeats `attempt` until it succeeds; throws the last error once `--wait` has expired.
     private func retrying<Result>(_ attempt: () throws(CommandError) -> Result) throws(CommandError)
         -> Result
     {
-        // One attempt can wait much longer for a bucket or a disk that does not respond.
+        // A watchdog exits the process, because an attempt can block far past the deadline on a hung bucket or disk.
         let (ended, wait) = (StopSignal(), flags.text("wait"))
         let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
         let watchdog = SystemThread {

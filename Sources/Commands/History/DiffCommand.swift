@@ -1,5 +1,5 @@
 // DiffCommand.swift: lists the keys that differ between two points in time.
-// Belongs here: what is said. Never here: finding the states (HistorySession.swift).
+// Belongs here: the flags and the output. Never here: finding the states (HistorySession.swift).
 
 internal import Etcd
 internal import Offline

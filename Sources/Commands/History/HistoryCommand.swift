@@ -1,5 +1,5 @@
 // HistoryCommand.swift: lists what changed under a prefix, and when.
-// Belongs here: reading the archive and the cluster in order. Never here: the lines (HistoryListing.swift).
+// Belongs here: reading the archive and the cluster in order. Never here: the output (HistoryListing.swift).
 
 internal import Etcd
 internal import Member
@@ -35,9 +35,9 @@ struct HistoryCommand {
     private let session: HistorySession
     private let since: HistoryPoint
     private var listing: HistoryListing
-    /// The changes up to this revision are listed, or not wanted.
+    /// Changes up to this revision have been listed or precede `--since`.
     private var listedRevision: Int64 = 1
-    /// Changes before this second are not wanted.
+    /// Changes before this Unix time are skipped; 0 if `--since` is a revision.
     private var second: Int64 = 0
 
     private init(session: HistorySession, since: HistoryPoint, output: OutputFormat) {
@@ -106,7 +106,7 @@ struct HistoryCommand {
         }
     }
 
-    /// Lists what an archive has, up to a revision.
+    /// Lists the archived changes up to revision `end`.
     private mutating func list(
         _ catalog: ArchiveCatalog, _ timeline: UInt64, through end: Int64, announces: Bool
     ) throws(CommandError) {
@@ -167,7 +167,7 @@ struct HistoryCommand {
 }
 
 extension HistorySession {
-    /// Answers a request about the prefix from a database on this machine.
+    /// Executes a changes request for the session's prefix on a local database.
     fileprivate func scan(_ request: ChangesRequest, _ reader: KeyReader) throws(StorageError)
         -> ChangesResponse
     {

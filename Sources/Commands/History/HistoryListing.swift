@@ -1,5 +1,5 @@
-// HistoryListing.swift: the lines of `martlet history`.
-// Belongs here: grouping by second, and telling mass deletions. Never here: reading them (HistoryCommand.swift).
+// HistoryListing.swift: the output of `martlet history`.
+// Belongs here: grouping by second, and flagging mass deletions. Never here: reading changes (HistoryCommand.swift).
 
 internal import Etcd
 internal import Offline
@@ -8,14 +8,14 @@ internal import Offline
 struct HistoryListing {
     /// This many deletions in one revision, or in consecutive seconds, are a mass deletion.
     private static let massDeletionMin: Int64 = 10
-    /// Deletions belong together while they are at most this far apart.
+    /// Deletions at most this far apart belong to the same burst.
     private static let burstSeconds: Int64 = 2
 
     private struct Group {
         var changes: RevisionChanges
         var last: Int64
         var lastSecond: Int64
-        /// Whether it is one revision that deleted many keys.
+        /// Whether the group is a single revision with a mass deletion.
         let isBulk: Bool
 
         init(_ changes: RevisionChanges) {
@@ -111,7 +111,7 @@ struct HistoryListing {
         Console.printLine(padded.joined() + rest)
     }
 
-    /// Says something between the lines.
+    /// Flushes the pending line, then prints a note to standard error.
     mutating func note(_ text: String) {
         endRevision()
         endLine()

@@ -11,10 +11,10 @@ internal import Server
 internal import Storage
 internal import Transport
 
-/// A state of the keys.
+/// The keys under a prefix at one revision.
 struct KeyState {
     let revision: Int64
-    /// Which revision, from where, for people.
+    /// A human-readable description of the revision and its source.
     let description: String
     let keys: KeyStream
 }
@@ -27,15 +27,15 @@ final class HistorySession {
     static let namespaceFlag = CommandFlag(
         "namespace", short: "n", default: "",
         "Only this Kubernetes namespace, and the objects in it.")
-    /// How long the archive is given to catch up with a compaction.
+    /// How many times, at one-second intervals, to poll for the archive to catch up with a compaction.
     private static let archivePollsMax = 15
-    /// The tolerance of the members' clocks, and a second each for rounding and for the request.
+    /// The tolerated clock skew between members, plus one second each for rounding and request latency.
     private static let skewSecondsMax = ClockReading.toleranceMilliseconds / 1000 + 2
 
     let prefix: String
     let client: ClusterClient
     private let flags: CommandFlags
-    /// What the flag for a source names; empty for none.
+    /// The value of `--source` or `--from`; empty if the flag is absent.
     private let source: String
     private let sourceFlag: String
     let range: (key: Bytes, end: Bytes)
@@ -59,19 +59,19 @@ final class HistorySession {
             throw .usage("--timeline needs an archive, and \(source) is none")
         }
         client = ClusterClient(try EndpointFlags(flags))
-        // UTF-8 has no byte 0xff.
+        // UTF-8 has no byte 0xff, so incrementing the last byte cannot overflow.
         let bytes = Array(prefix.utf8)
         range = bytes.last.map { (Bytes(bytes), Bytes(bytes.dropLast() + [$0 + 1])) } ?? ([0], [0])
     }
 
     var hasSource: Bool { !source.isEmpty }
-    /// Whether the archive is read even where the cluster's own history has a revision of that number.
+    /// Whether `--timeline` is set, which forces reading the archive even if the cluster has the revision.
     var namesTimeline: Bool { !flags.text("timeline").isEmpty }
     var bounds: KeyBounds { KeyBounds(key: range.key, rangeEnd: range.end) }
 
     // MARK: the cluster
 
-    /// Asks the cluster about its history; nil if it is etcd, or Martlet 0.9.0 or earlier.
+    /// Queries the cluster's history; nil if the server is etcd, or Martlet 0.9.0 or earlier.
     func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(CommandError)
         -> ChangesResponse?
     {
@@ -134,16 +134,16 @@ final class HistorySession {
             keys: liveKeys(at: revision))
     }
 
-    // MARK: the past
+    // MARK: past states
 
-    /// The state at a point; nil stands for the newest state of the source.
+    /// Returns the state at `point`, or the newest state of the source if `point` is nil.
     ///
-    /// - Parameter isOffline: whether only the source is asked, as when the cluster is lost.
+    /// - Parameter isOffline: whether to read only the source and not contact the cluster, which may be lost.
     func state(at point: HistoryPoint?, isOffline: Bool = false) throws(CommandError) -> KeyState {
         var live =
             isOffline
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
-        // The cluster's own times know of changes that a backup of it may lack.
+        // Prefer the cluster to resolve a time to a revision, because a backup may lack later changes.
         var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
         var mayBeDiscarded = false
         if case .time(let second) = point?.kind, var found = live {
@@ -172,7 +172,7 @@ final class HistorySession {
             return state
         }
         let (catalog, timeline) = try archive(of: live, reaching: exact)
-        // After a rollback, the cluster's times no longer tell what it had in the discarded period.
+        // After a rollback, the cluster's timestamps cannot resolve a time in the discarded period.
         let namesChain = flags.text("timeline").contains("-")
         let own = live.flatMap {
             timeline == $0.timeline && !namesChain && !mayBeDiscarded
@@ -186,12 +186,12 @@ final class HistorySession {
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
     }
 
-    /// Refuses a time that the cluster's history would decide, although that history may have been another one then.
+    /// Refuses to resolve a time from the cluster's history if changes from that time may have been discarded.
     private func refuseOwnHistory(_ live: ChangesResponse, because reason: String)
         throws(CommandError)
     {
         guard !hasSource, !namesTimeline else { return }
-        // The archive is read for a compacted time, and it has the discarded changes.
+        // A compacted time is resolved from the archive, which still has the discarded changes.
         guard live.archive.isEmpty || live.latest >= max(1, live.compacted) else { return }
         let revision =
             live.earliest == live.latest && live.latest > 0
@@ -201,7 +201,7 @@ final class HistorySession {
                 + "its present history, name \(revision)")
     }
 
-    /// Refuses a time that a backup from after a rollback or a restore knows as little about as its cluster.
+    /// Refuses a time whose changes may be missing from a backup that was made after a rollback or restore.
     private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(CommandError)
     {
         let found = try withFileErrors(file.name) { () throws(StorageError) in
@@ -212,7 +212,7 @@ final class HistorySession {
             "according to \(file.name), \(reason). Name an archive, an older backup or a revision")
     }
 
-    /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
+    /// Widens the revision range for a time if the cluster's clock and the local clock differ, as either may be wrong.
     private func allowForSkew(of live: inout ChangesResponse, at second: Int64) throws(CommandError)
     {
         let skew = live.clock == 0 ? 0 : live.clock - WallClock.secondsSince1970
@@ -229,7 +229,7 @@ final class HistorySession {
         )
     }
 
-    /// Refuses a time that the cluster knows to be uncertain, although a backup of it may not.
+    /// Refuses a time that a clock jump or skew makes ambiguous in the cluster, which a backup may not reveal.
     private func refuseAfterJump(_ point: HistoryPoint?, _ live: ChangesResponse?)
         throws(CommandError)
     {
@@ -237,7 +237,7 @@ final class HistorySession {
         _ = try point?.revision(from: live.lookup, in: "the cluster")
     }
 
-    /// The state from the cluster's history; nil if its archive has to be asked.
+    /// Returns the state from the cluster's history; nil if the archive must be read instead.
     private func liveState(
         at point: HistoryPoint, exact: HistoryPoint?, _ live: ChangesResponse?
     ) throws(CommandError) -> KeyState? {
@@ -247,7 +247,7 @@ final class HistorySession {
                     "this server records no times: name a revision, or a backup with --\(sourceFlag)"
                 )
             }
-            // The archive has no times that the cluster lacks, except those of compacted revisions.
+            // The archive adds timestamps only for compacted revisions; for others, report the cluster's error.
             if live.archive.isEmpty || live.earliest > 0 && live.earliest >= live.compacted {
                 _ = try point.revision(from: live.lookup, in: "the cluster")
             }
@@ -266,9 +266,10 @@ final class HistorySession {
         )
     }
 
-    /// The archive that the flag names, or else the cluster's; and the named timeline, or the cluster's if it is there.
+    /// Opens the archive that the flag names, or else the cluster's, and selects a timeline.
     ///
-    /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
+    /// - Parameter point: a revision to wait for, for some seconds, if the cluster has not archived it yet.
+    /// - Returns: the archive, and the timeline from `--timeline`, else the cluster's timeline if archived, else nil.
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
     ) throws(CommandError) -> (ArchiveCatalog, timeline: UInt64?) {
@@ -318,7 +319,7 @@ final class HistorySession {
             keys: try database.keys(in: bounds, at: revision))
     }
 
-    /// Whether a revision has another time than the cluster's of that number: a rollback reuses the numbers.
+    /// Whether a revision's timestamp differs between `database` and the cluster; a rollback reuses revision numbers.
     private func isOfOtherHistory(_ database: PastDatabase, at revision: Int64) throws(CommandError)
         -> Bool
     {
@@ -330,7 +331,7 @@ final class HistorySession {
 }
 
 extension ChangesResponse {
-    /// Why the cluster may have discarded changes that it had at the asked time; nil if nothing suggests so.
+    /// Why the cluster may have discarded changes that it had at Unix time `second`; nil if nothing suggests so.
     func discardedPeriod(at second: Int64) -> String? {
         if second <= rollbackSecond {
             return
@@ -344,7 +345,7 @@ extension ChangesResponse {
             "the cluster was restored or recovered later, and may have had changes after revision \(latest) at that time"
     }
 
-    /// What it says of the asked time.
+    /// The revisions that this response gives for the requested time.
     fileprivate var lookup: TimeLookup {
         TimeLookup(
             revisions: earliest...max(earliest, latest), labeled: labeled > 0 ? labeled : nil)

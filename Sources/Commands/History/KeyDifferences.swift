@@ -10,13 +10,13 @@ typealias KeyStream = () throws(CommandError) -> WireKeyValue?
 /// A key whose value or lease differs.
 struct KeyDifference {
     let key: Bytes
-    /// Nil where the key does not exist.
+    /// Nil if the key does not exist in that state; likewise for `later`.
     let earlier: WireKeyValue?
     let later: WireKeyValue?
-    /// The earlier object, or else the later one.
+    /// The Kubernetes metadata of the earlier value, or of the later value if the key is new.
     let object: KubernetesObject?
 
-    /// Nil if the two do not differ.
+    /// Returns nil if value and lease are both unchanged.
     init?(key: Bytes, earlier: WireKeyValue?, later: WireKeyValue?) {
         guard earlier?.value != later?.value || earlier?.lease != later?.lease else { return nil }
         (self.key, self.earlier, self.later) = (key, earlier, later)
@@ -26,7 +26,7 @@ struct KeyDifference {
     /// Calls `body` for each difference.
     ///
     /// - Parameters:
-    ///   - namespace: limits them to a Kubernetes namespace; empty for all.
+    ///   - namespace: restricts the differences to a Kubernetes namespace; empty for all.
     ///   - planner: receives the value of each key that does not differ, in any namespace.
     static func forEach(
         from earlier: KeyStream, to later: KeyStream, namespace: String,

@@ -1,18 +1,17 @@
 // KeyOutput.swift: what the output of `martlet history`, `diff` and `undo` has in common.
-// Belongs here: how a key is shown. Never here: what each command says.
+// Belongs here: formatting keys. Never here: the rest of each command's output.
 
 internal import Etcd
 
-/// Shows keys in lines and in JSON documents.
 enum KeyOutput {
-    /// A word, the key, and what it is to Kubernetes.
+    /// Formats a line with an action word, the key, and the title of its Kubernetes object, if any.
     static func line(_ word: String, _ key: Bytes, _ object: KubernetesObject?) -> String {
         let padding = String(repeating: " ", count: max(2, 10 - word.count))
         let title = object.map { "  (\(RowText.line($0.title)))" } ?? ""
         return word + padding + RowText.readable(key, keepsLines: false) + title
     }
 
-    /// The key as text; one that is not UTF-8 is escaped, and also given exactly in `key_base64`.
+    /// The JSON fields for a key; a key that is not UTF-8 is escaped, and also given exactly in `key_base64`.
     static func fields(_ key: Bytes) -> [(String, JSON)] {
         let text = String(decoding: key.array, as: UTF8.self)
         guard !text.utf8.elementsEqual(key.array) else { return [("key", JSON(text))] }
@@ -24,7 +23,7 @@ enum KeyOutput {
         ]
     }
 
-    /// The key, what it is to Kubernetes, and further fields.
+    /// A JSON object with the key, the fields in `more`, and the identity of the key's Kubernetes object.
     static func entry(_ key: Bytes, _ object: KubernetesObject?, _ more: [(String, JSON)]) -> JSON {
         guard let object else { return JSON(fields(key) + more + [("object", JSON.null)]) }
         let identity: [(String, JSON)] = [

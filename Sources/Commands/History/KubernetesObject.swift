@@ -1,4 +1,4 @@
-// KubernetesObject.swift: what a value says of itself if kube-apiserver stored it.
+// KubernetesObject.swift: parses the metadata of a value that kube-apiserver stored.
 // Belongs here: the few fields of its metadata that history commands need. Never here: any other part of an object.
 // Source: k8s.io/apimachinery, runtime.Unknown and meta/v1 ObjectMeta; k8s.io/api, core/v1 NamespaceSpec and
 // PersistentVolumeSpec. Custom resources are stored as JSON, or as CBOR behind a feature gate.
@@ -6,7 +6,7 @@
 internal import Etcd
 internal import Glibc
 
-/// The metadata of an object.
+/// The metadata of a Kubernetes object.
 struct KubernetesObject: Equatable {
     var kind = ""
     var namespace = ""
@@ -16,11 +16,11 @@ struct KubernetesObject: Equatable {
     var owners: [String] = []
     /// Whether it has a deletion timestamp.
     var isTerminating = false
-    /// Those of its metadata, and those of a namespace's spec.
+    /// The finalizers in the metadata and, for a Namespace, in the spec.
     var finalizers: [String] = []
     /// The UID of the claim to which a PersistentVolume is bound.
     var claim = ""
-    /// What becomes of a PersistentVolume's data once its claim is gone.
+    /// A PersistentVolume's reclaim policy, which decides whether its data outlives its claim.
     var reclaimPolicy = ""
 
     private enum Encoding {
@@ -32,7 +32,7 @@ struct KubernetesObject: Equatable {
     private static let protobufMagic: [UInt8] = [0x6b, 0x38, 0x73, 0]
     private static let cborMagic: [UInt8] = [0xd9, 0xd9, 0xf7]
 
-    /// Nil for any other value, such as an encrypted object.
+    /// Returns nil unless the value is a readable Kubernetes object; encrypted objects are unreadable.
     init?(_ value: Bytes) {
         do {
             switch Self.encoding(of: value) {
@@ -68,7 +68,7 @@ struct KubernetesObject: Equatable {
                 return .opaque
             }
             guard bytes.first == UInt8(ascii: "{") else { return nil }
-            // The fields of a custom resource are sorted, so any may come first. Parsing all JSON would be slow.
+            // A custom resource's fields are sorted, so any may come first. Searching is cheaper than parsing.
             let isObject =
                 bytes.starts(with: "{\"apiVersion\":".utf8)
                 || contains(bytes, "\"kind\"") && contains(bytes, "\"metadata\"")
@@ -118,19 +118,19 @@ struct KubernetesObject: Equatable {
         }
     }
 
-    /// "Deployment shop/web".
+    /// A display name, such as "Deployment shop/web".
     var title: String {
         name.isEmpty ? kind : "\(kind) \(namespace.isEmpty ? "" : "\(namespace)/")\(name)"
     }
 
-    /// Whether other objects need it to exist; by its key, which an encrypted one has too.
+    /// Whether the key is a namespace or a CRD, which other objects require; works for encrypted objects too.
     static func isPrerequisite(key: Bytes) -> Bool {
         let parts = segments(of: key).dropLast()
         return parts.last == "namespaces"
             || parts.suffix(2) == ["apiextensions.k8s.io", "customresourcedefinitions"]
     }
 
-    /// Whether a key that has a lease is an event: PREFIX/events/NAMESPACE/NAME.
+    /// Whether a key that has a lease is a Kubernetes event: PREFIX/events/NAMESPACE/NAME.
     static func isEvent(key: Bytes, value: Bytes) -> Bool {
         if let object = KubernetesObject(value) { return object.kind == "Event" }
         let resource = segments(of: key).dropLast(2)
@@ -141,7 +141,7 @@ struct KubernetesObject: Equatable {
         key.array.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Whether a key is a namespace, or an object in it; an encrypted one is told by its key.
+    /// Whether a key is `namespace` or an object in it; an encrypted object is identified by its key.
     static func key(_ key: Bytes, holding object: KubernetesObject?, isIn namespace: String) -> Bool
     {
         if let object {

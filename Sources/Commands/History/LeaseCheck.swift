@@ -1,15 +1,14 @@
 // LeaseCheck.swift: whether the leases of past keys still exist.
-// Belongs here: asking, and caching the responses. Never here: what becomes of a key (UndoPlanner.swift).
+// Belongs here: querying the cluster, and caching. Never here: deciding what to do with a key (UndoPlanner.swift).
 
 internal import Calls
 internal import Etcd
 internal import Offline
 
-/// Tells which leases the cluster still has.
 final class LeaseCheck {
     private static let cacheEntriesMax = 100_000
 
-    /// What is needed of a LeaseTimeToLiveResponse.
+    /// The TTL field of a LeaseTimeToLiveResponse.
     private struct DecodedTimeToLiveResponse: FieldMessage {
         var seconds: Int64 = 0
 
@@ -25,7 +24,7 @@ final class LeaseCheck {
 
     init(_ client: ClusterClient) { self.client = client }
 
-    /// True also for 0, which is no lease.
+    /// Returns true for lease 0, which means that a key has no lease.
     func exists(_ lease: Int64) throws(CommandError) -> Bool {
         guard lease != 0 else { return true }
         if let exists = cache[lease] { return exists }

@@ -1,25 +1,25 @@
-// OwnerProtection.swift: keeps the owners and dependents of the objects that an undo leaves alone.
+// OwnerProtection.swift: protects the owners and dependents of the objects that an undo leaves alone.
 // Belongs here: following owner references. Never here: the rules for one key (UndoProtection.swift).
-// Without this, Kubernetes' garbage collector would delete a protected claim once its StatefulSet has another UID,
-// and the predecessor of a Secret whose earlier owner does not return.
+// Otherwise Kubernetes' garbage collector would delete a protected claim once its StatefulSet has another UID, or an
+// older version of a Secret that is restored without its owner.
 
 internal import Etcd
 internal import Offline
 internal import Storage
 
-/// Holds back steps until all protected objects are known; confined to its thread.
+/// Defers steps until all protected objects are known; confined to its thread.
 ///
-/// It stores implications between facts. A step is left out if that follows from the keys that are left alone.
+/// Stores rules of the form "fact A implies fact B". A step is omitted if its `omitted` fact follows from `given`.
 final class OwnerProtection {
     private enum Fact {
         case given
-        /// The step with this number is left out.
+        /// The step with this number is omitted.
         case omitted(Int64)
         /// The object with this UID is left alone.
         case kept(String)
-        /// It owns an object that is left alone.
+        /// The object with this UID owns an object that is left alone.
         case needed(String)
-        /// It does not return, or would be garbage collected.
+        /// The object with this UID is not restored, or would be garbage collected.
         case lost(String)
 
         var text: String {
@@ -53,17 +53,17 @@ final class OwnerProtection {
         insertHeld = connection.statement("INSERT INTO held VALUES(?, ?, ?)")
     }
 
-    /// Notes a key that is left alone.
+    /// Records a key that is left alone.
     func keep(past: KubernetesObject?, present: KubernetesObject?) throws(CommandError) {
         try add([.given], imply: Self.effectsOfKeeping(past: past, present: present))
     }
 
-    /// Notes an object that will be as it was, whatever is left alone.
+    /// Records an object that is restored unconditionally, and so is lost if one of its owners is lost.
     func restore(_ past: KubernetesObject) throws(CommandError) {
         try add(past.owners.map(Fact.lost), imply: [.lost(past.uid)])
     }
 
-    /// Holds back a step that overwrites or deletes an object.
+    /// Defers a step that overwrites or deletes an object.
     func postpone(_ step: UndoStep, past: KubernetesObject?, present: KubernetesObject)
         throws(CommandError)
     {
@@ -81,7 +81,7 @@ final class OwnerProtection {
         }
     }
 
-    /// Calls `body` for each step that was held back, with the reason if it is left out.
+    /// Calls `body` for each deferred step, with the reason if the step must be omitted.
     func forEach(_ body: (UndoStep, UndoProtection?) throws(CommandError) -> Void)
         throws(CommandError)
     {

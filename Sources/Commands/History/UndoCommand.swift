@@ -1,6 +1,6 @@
-// UndoCommand.swift: puts the keys of a prefix back as they were, on a running cluster.
-// Belongs here: flags, the question, and the exit status. Never here: which keys (UndoPlanner.swift), the writes
-// (UndoExecution.swift).
+// UndoCommand.swift: restores the keys under a prefix to an earlier state, on a running cluster.
+// Belongs here: flags, the confirmation prompt, and the exit status. Never here: choosing keys (UndoPlanner.swift), the
+// writes (UndoExecution.swift).
 
 internal import Etcd
 internal import Member
@@ -50,7 +50,7 @@ struct UndoCommand {
             ] + EndpointFlags.all, shared: []),
         run: run)
 
-    /// The flags that choose the keys and the point.
+    /// The flags that select the keys and the point in time.
     private static let scopeFlags = ["to", "from", "namespace", "timeline"]
 
     private let flags: CommandFlags
@@ -75,12 +75,12 @@ struct UndoCommand {
             throw .usage("--to is missing: expected \(HistoryPoint.acceptedFormats)")
         }
         let namespace = flags.text("namespace")
-        // An unset variable must not widen the undo to all namespaces.
+        // An unset shell variable must not widen the undo to all namespaces.
         guard !namespace.isEmpty || !flags.isGiven("namespace") else {
             throw .usage("--namespace is empty")
         }
         let planner = try UndoPlanner(options, leases: LeaseCheck(session.client), report: report)
-        // A cluster that cannot be used is reported before a long replay.
+        // Fail early if the cluster is unreachable, before a long replay of the archive.
         _ = try session.header()
         let past = try session.state(at: point)
         let now = try session.header()
@@ -152,7 +152,7 @@ struct UndoCommand {
         try conclude(plan) { () throws(CommandError) in try execute(plan, client) }
     }
 
-    /// Continues the plan of an earlier release as a new one, which protects keys and can be reversed.
+    /// Resumes an earlier release's plan by converting it to a new plan, which protects keys and can be reversed.
     private func resumeUnchecked(_ source: UndoPlan, _ client: ClusterClient) throws(CommandError) {
         var options = options
         options.detachesLeases = source.header.detachesLeases
@@ -168,7 +168,7 @@ struct UndoCommand {
             } else {
                 offerEarlierReversal(of: plan)
             }
-            // Otherwise it is still needed for --force.
+            // If keys were protected, keep the old plan for a rerun with --force.
             if plan.header.protectedCount == 0 { source.remove() }
         }
     }
@@ -188,7 +188,7 @@ struct UndoCommand {
         return (plan, client)
     }
 
-    /// False if nothing is to be written.
+    /// Asks for confirmation and saves the plan; returns false if there is nothing to write.
     private func confirmAndSave(_ plan: UndoPlan) throws(CommandError) -> Bool {
         guard plan.header.stepCount > 0, !report.isDryRun else { return false }
         guard isConfirmed || Console.confirm("Write these changes?") else {
@@ -234,7 +234,7 @@ struct UndoCommand {
         report.say("To undo all of this undo, which an earlier release began: \(command)")
     }
 
-    /// What to do about the keys that were left alone.
+    /// Advises the operator how to write the keys that were left alone.
     private func advice(for header: UndoHeader) -> String {
         let command = flags.isGiven("resume") ? "the command that made this plan" : "the command"
         guard header.protectedCount > 0 else { return "run \(command) again to see a new plan" }
@@ -244,7 +244,7 @@ struct UndoCommand {
             ? reasons : "\(reasons). To write them anyway, repeat \(command) with \(remedies)"
     }
 
-    /// Runs the part that writes, and reports whether every key is as it was asked for.
+    /// Runs `write` and finishes the report; throws if any key was left alone, except in a dry run.
     private func conclude(_ plan: UndoPlan, _ write: () throws(CommandError) -> Void)
         throws(CommandError)
     {
@@ -264,10 +264,10 @@ struct UndoCommand {
 }
 
 extension CommandFlags {
-    /// Those of some flags that were given, for a command that is offered for pasting.
+    /// Formats the given flags among `names` for a suggested shell command.
     func repeated(_ names: [String]) -> String {
         names.filter(isGiven).map { name in
-            // Never the password.
+            // Omit the password.
             let value = name == "user" ? text(name).splitOnce(at: ":").0 : text(name)
             return " --\(name)=\(value.shellWord)"
         }.joined()
@@ -282,6 +282,6 @@ extension EndpointFlags {
 }
 
 extension String {
-    /// As `shellWord`, and visible if it is empty.
+    /// Like `shellWord`, but quotes the empty string.
     var shellWordOrEmpty: String { isEmpty ? "''" : shellWord }
 }

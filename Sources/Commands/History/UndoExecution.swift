@@ -1,9 +1,9 @@
 // UndoExecution.swift: sends the steps of an undo as guarded transactions.
-// Belongs here: pipelining, conflicts, and leases that end meanwhile. Never here: making the plan (UndoPlanner.swift).
-// Each write is conditional on the key's mod revision. So the key is still as the planner checked it, and repeating a
-// transaction is safe, and so is resuming.
-// Each key gets its own revision: Kubernetes uses it as the object's resourceVersion, and a watch that resumes at one
-// does not return the other objects of that revision.
+// Belongs here: pipelining, conflicts, and leases that expire meanwhile. Never here: planning (UndoPlanner.swift).
+// Each write is conditional on the key's mod revision, so it applies only to the state that the planner checked, and
+// both retrying a transaction and resuming an undo are safe.
+// Each key gets its own revision, because Kubernetes uses the revision as the object's resourceVersion, and a watch
+// that resumes after one object would miss other objects of the same revision.
 
 internal import Calls
 internal import Etcd
@@ -12,7 +12,7 @@ internal import Transport
 
 /// Applies a plan with the caller's own permissions; confined to its thread.
 final class UndoExecution {
-    /// Transactions in flight, which share the cluster's fsyncs, and their total size.
+    /// Limits on the number and total size of pipelined transactions, which share the cluster's fsyncs.
     private static let countMax = 512
     private static let bytesMax = 4 << 20
 
@@ -20,7 +20,7 @@ final class UndoExecution {
     private let client: ClusterClient
     private let report: UndoReport
     private let label: [UInt8]
-    /// The steps of the present batch that were not applied.
+    /// The steps of the current batch that were not applied.
     private var unwritten: [(step: UndoStep, reason: UndoProtection?)] = []
 
     init(_ plan: UndoPlan, client: ClusterClient, report: UndoReport) {
@@ -31,7 +31,7 @@ final class UndoExecution {
 
     func run() throws(CommandError) {
         let progress = Progress("writing", total: UInt64(clamping: plan.header.stepCount))
-        // The steps that are sent together have one rank, so their order does not matter.
+        // All steps of a batch have the same rank, so their order does not matter.
         while case let before = plan.header,
             case let steps = try plan.take(countMax: Self.countMax, bytesMax: Self.bytesMax),
             !steps.isEmpty
@@ -62,7 +62,7 @@ final class UndoExecution {
         do throws(CommandError) {
             try apply(steps)
         } catch {
-            // A refusal says nothing about an earlier attempt.
+            // A refusal of a retry does not prove that the earlier attempt was not applied.
             try plan.commit(pending) { () throws(CommandError) in
                 for (step, _) in unwritten where !isRepeated {
                     try plan.addUnwritten(step, because: nil)
@@ -115,7 +115,7 @@ final class UndoExecution {
         if !detached.isEmpty { try apply(detached) }
     }
 
-    /// Tells the steps that an earlier attempt applied from those whose result another client had written before.
+    /// For steps whose result is already present, determines whether an earlier attempt or another client wrote it.
     private func attribute(_ steps: [UndoStep]) throws(CommandError) {
         let revision = plan.header.sentRevision
         let requests = steps.map { step in
@@ -127,7 +127,7 @@ final class UndoExecution {
             try client.attemptPipelined(.range, requests)
         }
         for (step, result) in zip(steps, results) {
-            // After a compaction this cannot be told, and the step counts as applied.
+            // If that revision is compacted, the writer is unknown, and the step counts as applied.
             if case .success(let response) = result,
                 response.kvs.first?.modRevision ?? 0 != step.expected
             {

@@ -1,5 +1,5 @@
 // UndoPlan.swift: the writes of an undo, kept in an SQLite file so that they take no memory and survive a kill.
-// Belongs here: that file, and the order of the steps. Never here: making them (UndoPlanner.swift) or sending them
+// Belongs here: the file, and the order of steps. Never here: planning (UndoPlanner.swift), sending
 // (UndoExecution.swift).
 
 internal import Etcd
@@ -7,23 +7,23 @@ internal import Glibc
 internal import Offline
 internal import Storage
 
-/// The steps by rank: namespaces and definitions of resources, then owners before their dependents, then deletions.
+/// The steps of an undo, ordered by rank: namespaces and CRDs, then owners before dependents, then deletions.
 final class UndoPlan {
     private static let applicationID = 0x4d55_4e31
     private static let ownerDepthMax: Int64 = 16
-    /// That of encrypted and other unreadable objects, whose owners are not known.
+    /// The rank of encrypted and other unreadable objects, whose owners are unknown.
     private static let opaqueRank = ownerDepthMax + 2
     private static let deletionRank = opaqueRank + 1
 
     private(set) var path: String
     var header = UndoHeader()
-    /// Whether it has turned out that it cannot be resumed.
+    /// Whether the file was found to be corrupt, so that the plan cannot be resumed.
     private(set) var isCorrupt = false
     private var connection: Connection
     private var insertStep: Statement?
     private var insertOwner: Statement?
 
-    /// Starts a plan in a file without a name.
+    /// Creates an empty plan in an anonymous temporary file.
     init() throws(CommandError) {
         path = "the plan"
         connection = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath).openConnection()
@@ -42,7 +42,7 @@ final class UndoPlan {
         insertOwner = connection.statement("INSERT INTO owner VALUES(?, ?)")
     }
 
-    /// Opens a plan that was saved; no other process can use it meanwhile.
+    /// Opens a saved plan, and locks it against other processes.
     init(resuming path: String) throws(CommandError) {
         guard InputFile.isFile(path) else {
             throw .refused("\(path) is not a file: name the plan file that martlet undo printed")
@@ -96,7 +96,7 @@ final class UndoPlan {
         }
     }
 
-    /// Orders the steps, and continues in a file that only this user can read.
+    /// Ranks the steps, and moves the plan to a named file that only this user can read.
     func save() throws(CommandError) {
         (insertStep, insertOwner) = (nil, nil)
         try storing { () throws(StorageError) in
@@ -112,7 +112,7 @@ final class UndoPlan {
         }
         try saveProgress()
         try copyToNamedFile()
-        // Only now, because closing any descriptor of a file releases its locks.
+        // Lock last, because closing any descriptor of a file releases its POSIX locks.
         try lock()
     }
 
@@ -196,7 +196,7 @@ final class UndoPlan {
         return statement
     }
 
-    /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.
+    /// Returns the next batch of steps, all of one rank, and advances `header`; empty when no steps remain.
     func take(countMax: Int, bytesMax: Int) throws(CommandError) -> [UndoStep] {
         while header.doneCount < header.stepCount {
             let steps = try storing { () throws(StorageError) in
@@ -228,13 +228,13 @@ final class UndoPlan {
         return steps
     }
 
-    /// Records that it must not be resumed; the file stays, for `--reverse`.
+    /// Records that the plan must not be resumed; the file is kept for `--reverse`.
     func markClosed() throws(CommandError) {
         header.isClosed = true
         try saveProgress()
     }
 
-    /// Removes the file, which holds values.
+    /// Deletes the plan file, which may hold sensitive values.
     func remove() { unlink(path) }
 
     private func bind(_ message: some WireMessage, to statement: Statement) {

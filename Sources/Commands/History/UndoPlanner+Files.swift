@@ -1,4 +1,4 @@
-// UndoPlanner+Files.swift: new plans from the steps of a plan file, and the present state of their keys.
+// UndoPlanner+Files.swift: builds a new plan from the steps of a plan file and the current state of their keys.
 // Belongs here: the reversal of an undo, and the plans of earlier releases. Never here: the rules (UndoPlanner.swift).
 // Neither needs the cluster's history, so both work after a compaction.
 
@@ -7,10 +7,10 @@ internal import Offline
 internal import Transport
 
 extension UndoPlanner {
-    /// Keys that are read together; their values can be large.
+    /// Maximum keys read per batch; kept small because values can be large.
     private static let readCountMax = 64
 
-    /// Plans the return of the keys that an undo wrote to what they held before it.
+    /// Plans to restore the keys that an undo wrote to their values before that undo.
     func addReversal(of source: UndoPlan, client: ClusterClient) throws(CommandError) {
         let header = source.header
         defer { source.header = header }
@@ -27,7 +27,7 @@ extension UndoPlanner {
             guard now?.value != step.result?.value || isRewritten else {
                 return try add(difference)
             }
-            // Of the last batch of an interrupted undo, only the result shows that a step was applied.
+            // In the last batch of an interrupted undo, a changed key may never have been written by the undo.
             guard position <= header.doneCount else {
                 return try add(difference, obstacle: .uncertain)
             }
@@ -35,7 +35,7 @@ extension UndoPlanner {
         }
     }
 
-    /// Plans the steps that remain of a plan which was made without protecting keys.
+    /// Plans the remaining steps of a plan from an earlier release, which did not protect keys.
     func addRemainder(of source: UndoPlan, client: ClusterClient) throws(CommandError) {
         try Self.forEachRemainingStep(of: source, client) { (step, now) throws(CommandError) in
             guard let difference = KeyDifference(key: step.key, earlier: step.result, later: now)

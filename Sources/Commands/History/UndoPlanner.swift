@@ -1,4 +1,4 @@
-// UndoPlanner.swift: turns the differences between now and then into the steps of an undo.
+// UndoPlanner.swift: turns the differences between the current and a past state into the steps of an undo.
 // Belongs here: which keys are written. Never here: printing (UndoReport.swift), writing (UndoExecution.swift).
 
 internal import Etcd
@@ -6,7 +6,6 @@ internal import Offline
 
 /// Makes one plan; confined to its thread.
 final class UndoPlanner {
-    /// What the flags ask for.
     struct Options {
         var isDeletedOnly: Bool
         var detachesLeases: Bool
@@ -30,7 +29,7 @@ final class UndoPlanner {
     private let plan: UndoPlan
     private let owners: OwnerProtection
 
-    /// - Parameter leases: nil leaves it to the execution to find out which leases have ended.
+    /// - Parameter leases: if nil, expired leases are detected only during execution.
     init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(CommandError) {
         (self.options, self.leases, self.report) = (options, leases, report)
         plan = try UndoPlan()
@@ -38,7 +37,7 @@ final class UndoPlanner {
         (plan.header.detachesLeases, plan.header.isChecked) = (options.detachesLeases, true)
     }
 
-    /// Plans the return of one key to its earlier state.
+    /// Plans to restore one key to its earlier state.
     ///
     /// - Parameter obstacle: why the key has to be left alone, if the caller knows of a reason.
     func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(CommandError) {
@@ -51,7 +50,7 @@ final class UndoPlanner {
         let hasLostLease = try leases?.exists(step.lease) == false
         if hasLostLease {
             step.lease = 0
-            // As an earlier undo has left it.
+            // Skip the key if an earlier undo has already restored it without its lease.
             guard now?.value != step.value || now?.lease != 0 else { return }
         }
         let earlier = past == nil ? nil : difference.object
@@ -60,7 +59,7 @@ final class UndoPlanner {
         if protection == nil, !options.isForced {
             protection = UndoProtection(step, past: earlier, present: present)
         }
-        // A missing key would have expired anyway, but an existing one keeps a value that was not asked for.
+        // A missing key would have expired anyway, but skipping an existing key leaves a wrong value, so report it.
         if protection == nil, hasLostLease, now != nil, !options.detachesLeases {
             protection = .leaseEnded
         }
@@ -77,7 +76,7 @@ final class UndoPlanner {
         try accept(step, difference.object)
     }
 
-    /// Notes a key that needs no step, because an earlier run may have recreated an object without its owner.
+    /// Records the owners of an unchanged object, which an earlier undo may have recreated without its owner.
     func addUnchanged(_ value: Bytes) throws(CommandError) {
         guard !options.isForced, !options.isDeletedOnly, let object = KubernetesObject(value) else {
             return

@@ -1,5 +1,5 @@
 // UndoProtection.swift: the keys that an undo leaves alone unless it is forced.
-// Belongs here: the rules for one key. Never here: those that involve several (OwnerProtection.swift).
+// Belongs here: the rules for one key. Never here: rules that involve several keys (OwnerProtection.swift).
 // A write to the store bypasses Kubernetes' finalizers, and a lock's holder does not notice that its key is gone.
 
 internal import Etcd
@@ -17,7 +17,7 @@ enum UndoProtection: String {
         "foregroundDeletion", "orphan", "customresourcecleanup.apiextensions.k8s.io",
     ]
 
-    /// Nil if the step is safe.
+    /// Returns nil if the step is safe.
     ///
     /// - Parameters:
     ///   - past: the object that the step writes.
@@ -38,7 +38,7 @@ enum UndoProtection: String {
         }
     }
 
-    /// Whether the key is named after its lease, as those of etcd's locks and elections are.
+    /// Whether the key is named after its lease, as the keys of etcd's locks and elections are.
     private static func isLock(_ step: UndoStep) -> Bool {
         guard step.lease != 0, let name = step.key.array.split(separator: UInt8(ascii: "/")).last
         else { return false }
@@ -62,12 +62,12 @@ enum UndoProtection: String {
         guard let past, past.uid == present.uid else { return .finalizers }
         let accounted = past.finalizers + (present.isTerminating ? deletionFinalizers : [])
         guard present.finalizers.allSatisfy(accounted.contains) else { return .finalizers }
-        // Kubernetes deletes an object whose owner is gone, and releases a volume whose claim is.
+        // Kubernetes deletes an object whose owner is gone, and releases a volume whose claim is gone.
         let keepsClaim = present.claim.isEmpty || present.claim == past.claim
         return keepsClaim && past.owners.allSatisfy(present.owners.contains) ? nil : .binding
     }
 
-    /// Whether `--force` overrides it in a new plan.
+    /// Whether `--force` overrides this protection in a new plan.
     var yieldsToForce: Bool { ![.leaseEnded, .tooLarge, .uncertain].contains(self) }
 
     var explanation: String {

@@ -1,5 +1,5 @@
 // UndoReport.swift: what `martlet undo` prints about its plan and its result.
-// Belongs here: the lines, and the JSON fields, which are a promise to scripts. Never here: decisions.
+// Belongs here: the text output, and the JSON fields, which are a stable interface for scripts. Never here: decisions.
 
 internal import Etcd
 internal import Offline
@@ -8,11 +8,11 @@ internal import Offline
 final class UndoReport {
     private static let listedMax = 20
 
-    /// Objects that are deleted, or replaced by one with another UID.
+    /// The number of objects that are deleted, or replaced by an object with another UID.
     var removedObjectCount = 0
     /// The prefix and the revisions; nil for an undo that starts from a plan file.
     var scope: (prefix: String, from: Int64, to: Int64)?
-    /// Set when the plan file exists.
+    /// The plan file and the commands that resume and reverse it; nil until the file exists.
     var file: (path: String, resume: String, reverse: String)?
     /// Why keys other than events were left alone.
     private(set) var reasons: Set<UndoProtection> = []
@@ -63,7 +63,7 @@ final class UndoReport {
         record(step, object, reason: isEvent ? "event" : protection.rawValue)
     }
 
-    /// Names a planned key that could not be written.
+    /// Reports a planned key that could not be written.
     func addSkipped(_ step: UndoStep, because reason: UndoProtection) {
         let key = RowText.readable(step.key, keepsLines: false)
         Console.warn("martlet: left \(key) alone: \(reason.explanation)")
@@ -84,7 +84,7 @@ final class UndoReport {
                 [("action", JSON(step.action.rawValue)), ("reason", JSON(reason))]))
     }
 
-    /// Whether all lines of the plan are printed; JSON has them anyway.
+    /// Whether to print the whole plan as text; the JSON document always lists all keys.
     private var listsAll: Bool { isDryRun && !output.isJSON }
 
     private func list(_ line: @autoclosure () -> String) {

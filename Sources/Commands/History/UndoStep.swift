@@ -3,7 +3,7 @@
 
 internal import Etcd
 
-/// One key that is put back.
+/// The write that restores one key.
 struct UndoStep: FieldMessage {
     enum Action: String {
         case recreate, revert, delete
@@ -15,7 +15,7 @@ struct UndoStep: FieldMessage {
     /// The key's mod revision when the plan was made; 0 if it did not exist.
     var expected: Int64 = 0
     var isDeletion = false
-    /// What the key held at that mod revision.
+    /// The key's value and lease at revision `expected`.
     var previousValue = Bytes()
     var previousLease: Int64 = 0
     /// The `UndoProtection` of a step that was not written; empty if there is nothing to report.
@@ -25,7 +25,7 @@ struct UndoStep: FieldMessage {
 
     var action: Action { isDeletion ? .delete : expected == 0 ? .recreate : .revert }
 
-    /// The object that it writes or deletes.
+    /// The Kubernetes object that the step writes or deletes.
     var object: KubernetesObject? { KubernetesObject(isDeletion ? previousValue : value) }
 
     /// The key after the step; nil if it does not exist then.
@@ -54,7 +54,6 @@ struct UndoStep: FieldMessage {
     }
 }
 
-/// Numbers of steps by action.
 struct UndoCounts: Equatable {
     var recreated: Int64 = 0
     var reverted: Int64 = 0
@@ -69,35 +68,35 @@ struct UndoCounts: Equatable {
     }
 }
 
-/// What a plan is for, and how far it has come.
+/// A plan's target and progress.
 struct UndoHeader: FieldMessage {
     var clusterID: UInt64 = 0
-    /// For the audit log.
+    /// Describes the undo in the audit log.
     var label = ""
-    /// The command that reverses all of an undo which an earlier release began; otherwise empty.
+    /// The command that fully reverses an undo begun by an earlier release; otherwise empty.
     var earlierReversal = ""
-    /// Whether keys whose lease is gone return without one.
+    /// Whether keys whose lease is gone are restored without a lease.
     var detachesLeases = false
     var stepCount: Int64 = 0
-    /// The rank and number of the last step that is done.
+    /// The rank and number of the last completed step.
     var rank: Int64 = 0
     var number: Int64 = 0
     var doneCount: Int64 = 0
-    /// The steps that are done, and the batch whose outcome is not known yet.
+    /// The number of completed steps, plus the steps of the batch in flight, whose outcome is unknown.
     var sentCount: Int64 = 0
-    /// The cluster's revision before that batch was first sent.
+    /// The cluster's revision before the batch in flight was first sent.
     var sentRevision: Int64 = 0
-    /// No step that is done was written after this revision.
+    /// An upper bound on the revisions at which completed steps were written.
     var doneRevision: Int64 = 0
-    /// Steps among those that are done that were not applied.
+    /// The number of completed steps that were not applied.
     var skippedCount: Int64 = 0
     /// False in the plans of earlier releases, whose steps lack the previous values and outcomes, and were not
     /// checked against `UndoProtection`.
     var isChecked = false
-    /// Keys that have no step because they are protected, without Kubernetes' events.
+    /// The number of keys that have no step because they are protected, excluding Kubernetes events.
     var protectedCount: Int64 = 0
     var written = UndoCounts()
-    /// Whether it has finished or was reversed, so that it cannot be resumed.
+    /// Whether the undo has finished or was reversed, and so cannot be resumed.
     var isClosed = false
 
     static var empty: Self { Self() }

@@ -1,5 +1,5 @@
 // CertCommand.swift: `martlet cert …`: adds members and clients to the output of `martlet init`, renews and lists.
-// Belongs here: their flags, and what they tell the operator. Never here: files (ClusterFolder.swift).
+// Belongs here: their flags and output. Never here: files (ClusterFolder.swift).
 
 internal import Machine
 internal import Member
@@ -113,7 +113,7 @@ enum CertCommand {
             holders.removeAll { !flags.files.contains($0.name) }
         }
         for holder in holders { try folder.renew(holder, ca, hosts: hosts, days: days) }
-        // Last, so that a second run after an interruption renews all of them again.
+        // Store the CA last, so that a rerun after an interruption renews all certificates again.
         if renewsCA { try folder.store(ca) }
         try folder.updateLists()
         let names = (renewsCA ? ["the CA"] : []) + holders.map(\.name)

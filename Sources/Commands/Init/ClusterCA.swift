@@ -5,20 +5,19 @@ internal import Machine
 internal import Offline
 internal import Transport
 
-/// A CA with its key.
 struct ClusterCA {
     private(set) var certificate: Certificate
     let key: PrivateKey
 
-    /// How long the CA outlasts the certificates that it issues, at first.
+    /// A new or renewed CA is valid this much longer than the certificates that it issues at that time.
     private static let extraValidityDays = 2920
-    /// Certificates begin this long before they are issued, for hosts whose clocks lag.
+    /// Certificates are backdated by this much, for hosts whose clocks lag.
     private static let backdatedSeconds = 30 * 86_400
 
-    /// Creates a CA for certificates of so many days.
+    /// Creates a CA for certificates that are valid for `days`.
     init(days: Int) throws(CommandError) {
         let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
-        // OpenSSL may try the wrong one of two CAs with the same subject.
+        // The name is random because OpenSSL may pick the wrong one of two CAs with the same subject.
         let name = "martlet-ca-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
         (self.key, certificate) = (key, try Self.selfSigned(name, key, days: days))
     }
@@ -35,7 +34,7 @@ struct ClusterCA {
         (self.key, certificate) = (key, own)
     }
 
-    /// The text of a ca.pem: this CA, and the others that some files trust, as they do while a CA is rotated.
+    /// The contents of a ca.pem: this CA, plus any other CAs in `files`, which exist during a CA rotation.
     func bundle(keepingOthersIn files: [String]) -> String {
         var texts = [certificate.pem]
         for other in files.flatMap(readableCertificates) where !other.belongs(to: key) {
@@ -53,13 +52,13 @@ struct ClusterCA {
         return try withCertificateErrors { () throws(TransportError) in try request.issue(for: key) }
     }
 
-    /// Whether it is valid now and for so many more days.
+    /// Whether the CA is valid now and for at least `days` more days.
     func isValid(days: Int) -> Bool {
         let now = WallClock.secondsSince1970
         return certificate.notBefore <= now && certificate.notAfter >= now + Int64(days) * 86_400
     }
 
-    /// Extends its validity; name and key stay, so the certificates that it has issued remain valid.
+    /// Extends the CA's validity; its name and key are kept, so issued certificates remain valid.
     mutating func renew(days: Int) throws(CommandError) {
         certificate = try Self.selfSigned(certificate.commonName, key, days: days)
     }
@@ -75,7 +74,7 @@ struct ClusterCA {
     }
 }
 
-/// Runs a piece of Transport's certificate code for a command.
+/// Runs `body`, and converts a `TransportError` to an `CommandError`.
 func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError) -> Result {
     do throws(TransportError) {
         return try body()

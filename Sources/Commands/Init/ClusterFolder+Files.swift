@@ -1,5 +1,5 @@
-// ClusterFolder+Files.swift: writing the files of `martlet init` so that an interruption leaves nothing half done.
-// Belongs here: scratch names, modes and owners. Never here: which files there are (ClusterFolder.swift).
+// ClusterFolder+Files.swift: writes the files of `martlet init` atomically.
+// Belongs here: temporary names, modes and owners. Never here: which files exist (ClusterFolder.swift).
 
 internal import Etcd
 internal import Glibc
@@ -8,9 +8,9 @@ internal import Offline
 internal import Storage
 
 extension ClusterFolder {
-    /// Writes files into a hidden folder, and renames that; an empty folder of that name is replaced.
+    /// Creates a folder atomically by renaming a hidden one; an existing empty folder is replaced.
     ///
-    /// - Parameter files: by relative path, at most one folder deep.
+    /// - Parameter files: file contents by relative path, at most one folder deep.
     func createFolder(_ folder: String, mode: mode_t, _ files: [String: String])
         throws(CommandError)
     {
@@ -25,7 +25,7 @@ extension ClusterFolder {
             for name in folders {
                 try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
                 }
-                // Copying a folder may copy its mode to /etc/martlet, which the service has to enter.
+                // Copying a folder may copy its mode to /etc/martlet, which the service must be able to enter.
                 if name != Self.caName { chmod("\(scratch)/\(name)", 0o755) }
             }
             for (name, text) in files { try write("\(scratch)/\(name)", text) }
@@ -46,7 +46,7 @@ extension ClusterFolder {
         try onDisk { () throws(DiskError) in try disk.syncDirectory(parent) }
     }
 
-    /// Replaces a file; only its owner may read a key.
+    /// Replaces a file atomically; key files are readable only by their owner.
     func write(_ file: String, _ text: String) throws(CommandError) {
         let parent = DataDirectory.parent(of: file)
         let scratch = Self.scratchPath(in: parent)
@@ -64,12 +64,12 @@ extension ClusterFolder {
         }
     }
 
-    /// A name that is none of the operator's files.
+    /// A random temporary name that cannot collide with the operator's files.
     private static func scratchPath(in parent: String) -> String {
         "\(parent)/.martlet-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
     }
 
-    /// Under sudo, what is added to a user's directory has to remain usable by that user.
+    /// When run as root, gives `path` to the owner of its directory, so that a sudo user can still use it.
     private static func inheritOwner(_ path: String) {
         var parent = stat()
         guard geteuid() == 0, stat(DataDirectory.parent(of: path), &parent) == 0 else { return }

@@ -1,6 +1,6 @@
 // ClusterFolder.swift: the directory that `martlet init` writes: the CA, and a folder for each member and client.
-// Belongs here: its layout. Never here: what settings and certificates say (MemberPlan.swift,
-// ClusterCA.swift), writing files atomically (ClusterFolder+Files.swift).
+// Belongs here: its layout. Never here: the contents of settings and certificates (MemberPlan.swift, ClusterCA.swift),
+// writing files atomically (ClusterFolder+Files.swift).
 //
 //   ca/      ca.pem  ca.key  san (further hosts for all members, one per line)
 //   MEMBER/  ca.pem  member.pem  member.key  martlet.env
@@ -16,7 +16,6 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// Such a directory.
 struct ClusterFolder {
     /// The folder of a member or client.
     struct Holder {
@@ -24,9 +23,9 @@ struct ClusterFolder {
         /// Nil for a client.
         let member: MemberPlan?
 
-        /// The name of its certificate and key, without the extension.
+        /// The base name of the holder's certificate and key files.
         var stem: String { member == nil ? "client" : "member" }
-        /// With authentication, the common name is the user.
+        /// The certificate's common name, which is the user name if authentication is enabled.
         var commonName: String { name == ClusterFolder.administrator ? "root" : name }
     }
 
@@ -70,7 +69,7 @@ struct ClusterFolder {
         return ca
     }
 
-    /// The hosts that the certificates of all members have, such as a load balancer's.
+    /// The extra hosts that every member's certificate covers, such as a load balancer's name.
     func sharedHosts() throws(CommandError) -> [String] {
         guard InputFile.isFile(hostsFile) else { return [] }
         return try MemberSeeds.words(of: try text("ca/san")).map { (word) throws(CommandError) in
@@ -78,7 +77,7 @@ struct ClusterFolder {
         }
     }
 
-    /// The members and then the clients, by name.
+    /// Returns the members and then the clients, each sorted by name length and then by name.
     func holders() throws(CommandError) -> [Holder] {
         try checkExists()
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
@@ -91,7 +90,7 @@ struct ClusterFolder {
             if has(Self.settingsName, "member.pem", "member.key") {
                 let variables = EnvironmentFile.variables(
                     in: try text("\(name)/\(Self.settingsName)"))
-                // A copy of a folder would list its member twice, and get a certificate in the copy's name.
+                // A copied folder would list its member twice, and get a certificate in the copy's name.
                 if let own = variables["ETCD_NAME"], own != name {
                     throw .refused(
                         "the folder \(path)/\(name) has the settings of \(RowText.line(own)): rename it, or move "
@@ -135,7 +134,7 @@ struct ClusterFolder {
 
     // MARK: writing
 
-    /// Creates the directory, whole or not at all.
+    /// Creates the directory atomically.
     func create(_ members: [MemberPlan], hosts: [String], days: Int) throws(CommandError) {
         let ca = try ClusterCA(days: days)
         var files = ["ca/ca.pem": ca.certificate.pem, "ca/ca.key": ca.key.pem]
@@ -153,7 +152,7 @@ struct ClusterFolder {
         try createFolder(path, mode: 0o700, files)
     }
 
-    /// Adds the folder of a member or client, whole or not at all.
+    /// Adds the folder of a member or client atomically.
     func add(
         _ holder: Holder, _ ca: ClusterCA, among members: [MemberPlan],
         token: String = "",
@@ -166,7 +165,7 @@ struct ClusterFolder {
         try createFolder("\(path)/\(holder.name)", mode: 0o755, files)
     }
 
-    /// Issues a new certificate; the key stays unless it was deleted, so that copying half of the files does no harm.
+    /// Issues a new certificate; an existing key is reused, so that a partial copy of the files still works.
     func renew(_ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int)
         throws(CommandError)
     {
@@ -178,7 +177,7 @@ struct ClusterFolder {
         var kept: [String] = []
         do throws(TransportError) {
             let former = try Certificate.first(in: certificateFile(of: holder))
-            // Another's certificate, copied here by mistake, must not lend its hosts to this member.
+            // Do not inherit hosts from another member's certificate that was copied here by mistake.
             if former.commonName == holder.commonName { kept = former.hosts }
         } catch {
             Console.warn("martlet: \(error); it is replaced")
@@ -195,16 +194,15 @@ struct ClusterFolder {
         try write(caFile, ca.bundle(keepingOthersIn: [caFile]))
     }
 
-    /// Adds to `sharedHosts`.
     func addSharedHosts(_ hosts: [String]) throws(CommandError) {
         let known = try sharedHosts()
         let all = known + hosts.filter { !known.contains($0) }
         if all != known { try write(hostsFile, all.map { "\($0)\n" }.joined()) }
     }
 
-    /// Makes the lists of members in all folders name the members that have a folder.
+    /// Updates the member list in every folder to name all members that have a folder.
     ///
-    /// A list that names none of them is the operator's own, such as a load balancer's URL, and stays.
+    /// A list that names none of these members is kept, because the operator set it, for example to a load balancer.
     func updateLists() throws(CommandError) {
         let holders = try holders()
         let members = holders.compactMap(\.member)

@@ -1,5 +1,5 @@
 // InitCommand.swift: `martlet init`: the certificates and settings of a new cluster.
-// Belongs here: its flags, and what it tells the operator to do next. Never here: files (ClusterFolder.swift).
+// Belongs here: its flags, and the instructions that it prints. Never here: files (ClusterFolder.swift).
 
 internal import Etcd
 internal import Member
@@ -46,12 +46,12 @@ enum InitCommand {
         Int(try flags.integer("days", in: 1...36_500))
     }
 
-    /// Refuses members that cannot have folders beside each other, or run together.
+    /// Refuses a member list that is too long, has reserved or duplicate names, or has conflicting addresses.
     static func check(_ members: [MemberPlan]) throws(CommandError) {
         guard members.count <= ClusterLimits.membersMax else {
             throw .usage("a cluster has at most \(ClusterLimits.membersMax) members")
         }
-        // A member's certificate is also that of a client, and must not be the user root.
+        // A member's certificate also works as a client certificate, so it must not name the user root.
         let reserved = [ClusterFolder.caName, ClusterFolder.administrator, "root"]
         if let member = members.first(where: { reserved.contains($0.name.lowercased()) }) {
             throw .usage("a member cannot be named \"\(member.name)\"")
@@ -102,7 +102,7 @@ enum InitCommand {
             """)
     }
 
-    /// A command that puts files of a member's folder where its service reads them.
+    /// The scp command that copies a member's files to the directory that its service reads.
     static func copyCommand(_ folder: ClusterFolder, _ member: MemberPlan, files: String) -> String
     {
         let host = member.peer.host.contains(":") ? "'[\(member.peer.host)]'" : member.peer.host

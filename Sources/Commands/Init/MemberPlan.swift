@@ -5,12 +5,12 @@ internal import Etcd
 internal import Offline
 internal import Settings
 
-/// A member as `martlet init` is told of it.
+/// A member as specified to `martlet init`.
 struct MemberPlan: Equatable {
     let name: String
     let client: EndpointURL
     let peer: EndpointURL
-    /// Nil if its settings have none.
+    /// Nil if the member's settings have no metrics URL.
     let metricsPort: Int?
 
     static let syntax = "NAME=HOST[:PORT]"
@@ -57,7 +57,7 @@ struct MemberPlan: Equatable {
         metricsPort = url("ETCD_LISTEN_METRICS_URLS")?.port
     }
 
-    /// Refuses a name that cannot be that of a folder, a certificate and a variable's value.
+    /// Refuses a name that is not usable as a folder name, a common name and an environment variable's value.
     static func check(name: String) throws(CommandError) {
         guard DomainName.isValid(name), !name.hasPrefix("-"), name.utf8.count <= nameBytesMax else {
             throw .usage(
@@ -66,7 +66,7 @@ struct MemberPlan: Equatable {
         }
     }
 
-    /// A host as a certificate names it.
+    /// Validates a host for use in a certificate, and returns it in lowercase.
     static func host(_ text: String) throws(CommandError) -> String {
         let host = text.lowercased()
         let isNumeric = host.allSatisfy { $0.isNumber || $0 == "." }
@@ -79,7 +79,7 @@ struct MemberPlan: Equatable {
         return host
     }
 
-    /// Refuses members that could not run together.
+    /// Refuses members that share a name, or a port on the same host.
     static func check(together members: [MemberPlan]) throws(CommandError) {
         var taken: [String: String] = [:]
         for member in members {
@@ -100,7 +100,7 @@ struct MemberPlan: Equatable {
             || ["localhost", "::1"].contains(peer.host)
     }
 
-    /// The hosts that its certificate has to be for.
+    /// The hosts that the member's certificate must cover.
     var hosts: [String] {
         // Connections to any loopback address come from 127.0.0.1, and peers check the source address.
         [client.host, peer.host] + (isLoopback ? ["127.0.0.1"] : [])
@@ -111,7 +111,7 @@ struct MemberPlan: Equatable {
         members.map { $0.peer.description.trimmingPrefix("https://") }.joined(separator: ",")
     }
 
-    /// The text of its martlet.env.
+    /// The contents of the member's martlet.env.
     ///
     /// - Parameter token: distinguishes the cluster's ID from those of other clusters at the same addresses.
     func settings(among members: [MemberPlan], token: String) -> String {

@@ -1,5 +1,5 @@
-// RecoverCommand.swift: a cluster of one out of a member whose cluster has lost its quorum for good.
-// Belongs here: what is said and asked before, and the steps. Never here: installing pages (Storage/Snapshot).
+// RecoverCommand.swift: turns a surviving member into a single-node cluster after permanent quorum loss.
+// Belongs here: the report, the confirmation, the order of steps. Never here: installing pages (Storage/Snapshot).
 // Source: Operations.md, "Quorum loss".
 // The new state is staged and installed as a snapshot from another member would be, so a
 // crash in between leaves the old state or the new one; the file `identity` is written last.
@@ -68,7 +68,7 @@ enum RecoverCommand {
         Console.printLine(recovery.advice(try recovery.finish()))
     }
 
-    /// Fails if flags ask for what an interrupted recovery settled before its end.
+    /// Fails if flags were given that had no effect because an interrupted recovery had already fixed their values.
     private static func checkNothingIgnored(_ flags: CommandFlags) throws(CommandError) {
         let fixedFlags = ["name", "initial-advertise-peer-urls", "bump-revision", "mark-compacted"]
         let ignored = fixedFlags.filter { flags.isGiven($0) }

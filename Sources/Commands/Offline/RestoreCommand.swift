@@ -1,6 +1,5 @@
-// RestoreCommand.swift: a new cluster's data directory from a snapshot.
-// Belongs here: the order of checks, the report. Never here: files (StoreBuilder), etcd's records
-// (Migration/).
+// RestoreCommand.swift: creates a new cluster's data directory from a snapshot.
+// Belongs here: the order of checks, the report. Never here: files (StoreBuilder), etcd's records (Migration/).
 // Source: etcdutl/README.md of etcd, SNAPSHOT RESTORE.
 
 internal import Etcd
@@ -63,7 +62,7 @@ enum RestoreCommand {
         plan.output.printLine(
             "restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
-        // An earlier attempt has raised the revision by as much, and its clients have seen those numbers.
+        // An earlier restore may have used the same bump, so skip past the revisions that its clients have seen.
         let distance = catalog.highestRevision(around: target.chain.name.timeline) - target.revision
         if plan.bump.amount > 0, distance > plan.bump.amount / 2 {
             if flags.isGiven("bump-revision") {
@@ -82,7 +81,7 @@ enum RestoreCommand {
             point: JSON(target.fields))
     }
 
-    /// Reads the flags, and refuses a directory that is in use before the source is read.
+    /// Parses the flags, and rejects an occupied data directory before the source is read.
     private static func plan(_ flags: CommandFlags) throws(CommandError) -> StorePlan {
         var plan = try StorePlan(flags)
         plan.output = try OutputFormat(flags)
@@ -102,17 +101,17 @@ enum RestoreCommand {
         try plan.make(of: snapshot)
     }
 
-    /// Restore and import have it.
+    /// Shared by restore and import.
     static let skipHashCheck = CommandFlag(
         "skip-hash-check", default: "false",
         "Accept a file whose trailing checksum is missing or wrong.")
 }
 
-/// Where a new store goes and whose it will be: what restore and import have in common.
+/// The location and cluster of a new store; shared by restore and import.
 struct StorePlan {
     let cluster: NewCluster
     let directory: String
-    /// Where its log is to lie, if not there.
+    /// A separate log directory; nil to keep the log in `directory`.
     let logFolder: String?
     var bump: RevisionBump
     var output = OutputFormat.text
@@ -129,7 +128,7 @@ struct StorePlan {
         try DataLayout(directory).beginStore(logFolder: logFolder)
     }
 
-    /// Checks a database, and copies it into the new directory.
+    /// Verifies a database and copies it into the new directory.
     func adopt(_ image: MartletImage) throws(CommandError) -> StoreBuilder {
         let progress = Progress("checking the database", total: 1)
         try image.verify()
@@ -139,7 +138,7 @@ struct StorePlan {
         return builder
     }
 
-    /// Makes the store of a file whose checksum was compared, if it has to have one.
+    /// Builds the store from a snapshot file; the caller has already verified the checksum if required.
     func make(of snapshot: SnapshotFile) throws(CommandError) {
         switch snapshot.kind {
         case .martlet:
@@ -153,9 +152,9 @@ struct StorePlan {
         }
     }
 
-    /// Makes the store of etcd's database, and of what its log has after that.
+    /// Builds the store from an etcd database and the WAL entries after it.
     ///
-    /// - Parameter add: writes what neither of them has.
+    /// - Parameter add: writes additional data, such as API v2 keys.
     func make(
         of store: EtcdStore, replay: EtcdReplay?,
         add: (StoreBuilder) throws(CommandError) -> Void = { _ in }
@@ -169,12 +168,12 @@ struct StorePlan {
             builder, madeFrom: [UInt64(summary.hash)] + (replay.map { [$0.lastIndex] } ?? []))
     }
 
-    /// Gives the store its cluster and makes the directory a member's.
+    /// Writes the new cluster and the member's identity, and prints the result.
     ///
     /// - Parameters:
-    ///   - source: numbers that tell its content.
-    ///   - hasAllRevisions: whether clients can go on from those that they have.
-    ///   - point: the state of an archive that it has.
+    ///   - source: numbers that identify the content; they become part of the cluster ID.
+    ///   - hasAllRevisions: whether no revision was lost, so that clients can resume from cached ones.
+    ///   - point: the restored point of an archive, for the JSON output.
     func finish(
         _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
         point: JSON = .null

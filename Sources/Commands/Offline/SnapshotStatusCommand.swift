@@ -1,5 +1,5 @@
-// SnapshotStatusCommand.swift: what a snapshot file holds, after all of it was looked at.
-// Belongs here: which figures. Never here: how they are counted (MartletImage, EtcdStore).
+// SnapshotStatusCommand.swift: verifies a snapshot file and prints its statistics.
+// Belongs here: the output columns. Never here: computing them (MartletImage, EtcdStore).
 // Source: etcdutl/README.md of etcd, SNAPSHOT STATUS.
 
 internal import Offline

@@ -1,5 +1,5 @@
 // ClusterUsage.swift: one reading for `martlet top`: the largest prefixes, and the clients of all members.
-// Belongs here: asking every member, and adding up. Never here: showing it (TopCommand.swift).
+// Belongs here: querying every member, and aggregating. Never here: display (TopCommand.swift).
 
 internal import Etcd
 internal import Machine
@@ -7,9 +7,9 @@ internal import Member
 internal import Offline
 internal import Server
 
-/// Reads the usage of a cluster again and again, and remembers its members in between.
+/// Polls the usage of a cluster, and remembers its members between polls.
 struct ClusterUsage {
-    /// What one member says.
+    /// The responses of one member.
     private struct Reading: Sendable {
         let url: EndpointURL
         var failure: String?
@@ -21,7 +21,7 @@ struct ClusterUsage {
 
     static let prefixColumns = ["prefix", "keys", "bytes", "writes_per_second"]
     static let clientColumns = ["address", "user", "requests", "received", "sent", "milliseconds"]
-    /// A member that takes longer is left out, so that it does not hold up the others.
+    /// Members that take longer are left out, so that one slow member does not delay the display.
     private static let timeoutNanoseconds: UInt64 = 3_000_000_000
 
     private let endpoints: EndpointFlags
@@ -31,7 +31,7 @@ struct ClusterUsage {
     private(set) var members: [WireMember] = []
     /// The IDs of the members whose clients are included.
     private(set) var responded: [UInt64] = []
-    /// That of the member with the newest revision.
+    /// The status of the member with the newest revision.
     private(set) var status = DecodedStatusResponse.empty
     /// Rows with `prefixColumns` and `clientColumns`.
     private(set) var prefixes: [[QueryValue]] = []
@@ -43,13 +43,13 @@ struct ClusterUsage {
         )
     }
 
-    /// Reads at most so many prefixes and clients.
+    /// Polls the cluster, and keeps at most `lines` prefixes and `lines` clients.
     mutating func refresh(lines: Int) throws(CommandError) {
         let readings = queryAll()
         var usable: [Reading] = []
         for reading in readings where reading.failure == nil {
             let header = reading.status.header
-            // Several URLs may lead to one member, and a guessed one to another cluster.
+            // Several URLs may lead to the same member, and a guessed URL may lead to another cluster.
             if usable.allSatisfy({ $0.status.header.memberID != header.memberID }),
                 usable.first?.status.header.clusterID ?? header.clusterID == header.clusterID
             {
@@ -118,7 +118,7 @@ struct ClusterUsage {
                 (try connection.call(.memberList, MemberListRequest.empty) as BootstrapResponse)
                 .members
         } catch {
-            // A learner lists no members; the voters do.
+            // Learners refuse MemberList; the list comes from a voter.
         }
         return reading
     }
@@ -127,7 +127,7 @@ struct ClusterUsage {
     private static func sum(_ rows: [[QueryValue]]) -> [[QueryValue]] {
         Dictionary(grouping: rows) { Array($0[..<2]) }.map { client, rows in
             func total(_ column: Int) -> Double { rows.reduce(0) { $0 + $1[column].number } }
-            // Rates are rounded to tenths, so a rare client has none.
+            // Rates are rounded to tenths, so a rarely active client has a rate of 0.
             let weights = rows.map { max($0[2].number, 0.01) }
             let latency =
                 zip(rows, weights).reduce(0) { $0 + $1.0[5].number * $1.1 } / weights.reduce(0, +)

@@ -1,6 +1,6 @@
-// KineDump.swift: .dump of the shell: the store of a running member as table kine in a file of SQLite.
-// Belongs here: the file. Never here: what the table says (Query/Views.swift), reading such files (Offline/Kine).
-// Source: the tables of k8s-dqlite 1.8: what reads its dumps reads this, and a server of its kind can start on it.
+// KineDump.swift: the shell's .dump, which writes a running member's store to an SQLite file as a kine table.
+// Belongs here: writing the file. Never here: the table's rows (Query/Views.swift), reading such files (Offline/Kine).
+// Source: the schema of k8s-dqlite 1.8, so that tools for its dumps can read the file and kine servers can start on it.
 
 internal import Glibc
 internal import Offline
@@ -19,14 +19,14 @@ enum KineDump {
         "CREATE UNIQUE INDEX kine_name_index ON kine(name, id DESC, deleted)",
     ]
 
-    /// Writes the file, and beside it the empty one that stands for its log.
+    /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
         let (store, dump) = (name + ".store", name + OutputFile.unfinishedSuffix)
         func clean() { for path in [store, dump] { unlink(path) } }
         clean()
         defer { clean() }
         _ = try SnapshotSaveCommand.save(store, from: endpoints)
-        // It has all secrets of the store; SQLite would let others read it.
+        // The dump contains all secrets of the store, and SQLite would create the file world-readable.
         guard close(creat(dump, 0o600)) == 0 else {
             throw .refused("\(dump): \(String(cString: strerror(errno)))")
         }
@@ -37,13 +37,13 @@ enum KineDump {
             try connection.execute("ATTACH '\(store.replacing("'", with: "''"))' AS store")
             for statement in statements { try connection.execute(statement) }
         } catch {
-            // Revisions are its primary key.
+            // The revision is the kine table's primary key.
             guard "\(error)".contains("UNIQUE") else { throw .store(error, directory: name) }
             throw .refused(
                 "a revision changed several keys, which the kine table cannot represent: use \"martlet snapshot save\""
             )
         }
-        // An older log would be taken for that of this file.
+        // SQLite would apply a leftover WAL to the new file.
         unlink(name + "-wal")
         guard rename(dump, name) == 0, close(creat(name + "-wal", 0o600)) == 0 else {
             throw .refused("\(name): \(String(cString: strerror(errno)))")

@@ -1,18 +1,17 @@
-// LineEditor.swift: a line that a person types, with history and completion of names.
-// Belongs here: libedit, where it is installed. Never here: what the words are (ShellSession.swift).
-// Source: editline(3), readline compatibility. It is loaded when a prompt needs it: a server does not, and no package
-// of the system has to be there for it.
+// LineEditor.swift: interactive line input, with history and name completion.
+// Belongs here: using libedit if it is installed. Never here: the words to complete (ShellSession.swift).
+// Source: editline(3), readline compatibility. It is loaded only for a prompt, so the server does not depend on it.
 
 internal import Glibc
 internal import Offline
 internal import Synchronization
 
-/// What a read of the shell's input has given.
+/// The result of reading the shell's input.
 enum ShellInput {
     case line(String)
     /// Ctrl-C.
     case interrupted
-    /// A script has nothing more for now.
+    /// Piped input has no further line available yet.
     case paused
     case end
 }
@@ -25,7 +24,7 @@ final class LineEditor {
     private typealias NextWord = @convention(c) (UnsafePointer<CChar>?, Int32) -> Text?
     private typealias NextCharacter = @convention(c) (UnsafeMutableRawPointer?) -> Int32
 
-    /// What can be completed, and what is left of it for the text that libedit asks about.
+    /// All completion candidates, and the matches not yet returned for libedit's current request.
     private static let words = Mutex((all: [String](), found: [String]()))
 
     private static let wasInterrupted = Atomic(false)
@@ -34,9 +33,8 @@ final class LineEditor {
     private let readLine: ReadLine?
     private let addHistory: AddHistory?
 
-    /// - Parameters:
-    ///   - words: what can be completed.
-    ///   - clearsOnInterrupt: whether Ctrl-C at the prompt discards the line; otherwise it ends the process.
+    /// - Parameter words: the completion candidates.
+    /// - Parameter clearsOnInterrupt: whether Ctrl-C at the prompt discards the line instead of exiting.
     init(words: [String], clearsOnInterrupt: Bool) {
         self.clearsOnInterrupt = clearsOnInterrupt
         let library = dlopen("libedit.so.2", RTLD_NOW)
@@ -48,20 +46,20 @@ final class LineEditor {
             return
         }
         (readLine, addHistory) = (function("readline"), function("add_history"))
-        // So that letters beyond ASCII count as one.
+        // Makes libedit treat a multibyte character as one character.
         setlocale(LC_CTYPE, "")
         Self.words.withLock { $0.all = words }
         let next: NextWord = { LineEditor.next($0, isFirst: $1 == 0) }
         dlsym(library, "rl_completion_entry_function")?.assumingMemoryBound(to: NextWord?.self)
             .pointee = next
         guard clearsOnInterrupt else { return }
-        // libedit's own function would read again after a signal.
+        // libedit's default read function would retry after a signal, hiding Ctrl-C.
         let character: NextCharacter = { _ in LineEditor.nextCharacter() }
         dlsym(library, "rl_getc_function")?.assumingMemoryBound(to: NextCharacter?.self).pointee =
             character
     }
 
-    /// The next code point that is typed; -1 at the end, and after Ctrl-C.
+    /// The next code point typed; -1 at end of input or after Ctrl-C.
     private static func nextCharacter() -> Int32 {
         var bytes: [UInt8] = []
         while !wasInterrupted.load(ordering: .relaxed) {
@@ -76,7 +74,7 @@ final class LineEditor {
         return -1
     }
 
-    /// The next word that a text may be the beginning of; the caller frees it.
+    /// The next completion that starts with `text`; the caller frees it.
     private static func next(_ text: UnsafePointer<CChar>?, isFirst: Bool) -> Text? {
         let start = text.map { String(cString: $0).lowercased() } ?? ""
         let word = words.withLock { words in
@@ -86,11 +84,10 @@ final class LineEditor {
         return word.flatMap { strdup($0) }
     }
 
-    /// The next line.
     func read(_ prompt: String) -> ShellInput {
         guard clearsOnInterrupt else { return line(prompt).map(ShellInput.line) ?? .end }
         Self.wasInterrupted.store(false, ordering: .relaxed)
-        // Without SA_RESTART, so that the read ends.
+        // Without SA_RESTART, so that Ctrl-C interrupts the read.
         var (action, original) = (sigaction(), sigaction())
         action.__sigaction_handler.sa_handler = { _ in
             LineEditor.wasInterrupted.store(true, ordering: .relaxed)

@@ -1,4 +1,4 @@
-// RowText.swift: rows of SQL as text: what is stored stays text in each form.
+// RowText.swift: formats SQL rows, escaping stored data so that terminals and spreadsheets never interpret it.
 // Belongs here: tables, JSON, CSV. Never here: which characters can't be shown (Query/ReadableText.swift).
 // Source: go-dqlite's shell, observed, for the table; RFC 8259 and RFC 4180 for the others.
 
@@ -10,18 +10,18 @@ enum RowFormat: String {
     case tabular, json, csv
 }
 
-/// Rows on their way to standard output.
+/// Formats and buffers rows for standard output.
 struct RowText {
-    /// A table waits for so many rows, and its columns are as wide as these need.
+    /// A table is printed in blocks of this many rows, each with its own column widths.
     private static let tableRowsMax = 10_000
 
     private let format: RowFormat
-    /// The width of the terminal for which a table is aligned; nil for tabs, as dqlite's shell has them.
+    /// The terminal width to fit a table to; nil to separate columns with tabs, as dqlite's shell does.
     private let width: Int?
     /// Whether a table leaves out a column X_bytes that repeats the column X.
     private let hidesBytes: Bool
     private var columns: [String] = []
-    /// The columns that a table shows.
+    /// The indices of the columns that a table shows.
     private var shown: [Int] = []
     private var isFirst = true
     private var cells: [[String]] = []
@@ -31,7 +31,6 @@ struct RowText {
         (self.format, self.width, self.hidesBytes) = (format, width, hidesBytes)
     }
 
-    /// Adds a part of an answer.
     mutating func add(_ part: QueryPart) {
         if !part.columns.isEmpty { begin(part.columns) }
         guard !columns.isEmpty else { return }
@@ -80,7 +79,7 @@ struct RowText {
         }
     }
 
-    /// Writes what is ready; false once nobody takes it any more.
+    /// Writes the buffered text; returns false if standard output is closed.
     mutating func flush(isLast: Bool) -> Bool {
         if isLast, format == .tabular { addTable() }
         if isLast, format == .json { addLine(isFirst ? "]" : "\n]") }
@@ -90,15 +89,15 @@ struct RowText {
 
     private mutating func addLine(_ line: String) {
         text += Array(line.utf8)
-        // RFC 4180 wants a return as well; every program that reads CSV does without.
+        // RFC 4180 requires CRLF, but CSV readers accept a bare line feed.
         text.append(UInt8(ascii: "\n"))
     }
 
-    /// Columns with tabs between: each as wide as its widest cell, and a place more.
+    /// Formats the buffered rows as aligned columns, padded with tabs if `width` is nil.
     private mutating func addTable() {
         defer { cells = [] }
         if let width {
-            // One column alone is never shortened: that is how a long value is read.
+            // A single column is never truncated, so that selecting it alone shows a long value in full.
             for line in TextTable.lines(cells, widthMax: shown.count > 1 ? width : .max) {
                 addLine(line)
             }
@@ -130,7 +129,7 @@ struct RowText {
     private static func json(_ value: QueryValue) -> String {
         switch value {
         case .null: "null"
-        // JSON has no word for what is larger than any number.
+        // JSON has no literal for infinity.
         case .real(let number) where !number.isFinite: "\"\(number)\""
         case .integer, .real: cell(value)
         case .text(let bytes): JSONText.quoted(readable(bytes, keepsLines: true))
@@ -138,7 +137,7 @@ struct RowText {
         }
     }
 
-    /// Texts are quoted; a cell that a spreadsheet would evaluate gets an apostrophe, which marks it as text.
+    /// Quotes text, and prefixes an apostrophe to any cell that a spreadsheet would evaluate as a formula.
     private static func csv(_ value: QueryValue) -> String {
         switch value {
         case .null: return ""
@@ -153,7 +152,7 @@ struct RowText {
     }
 
     private static func csvText(_ text: String) -> String {
-        // By scalars: a quote with an accent behind it is another character, but ends the text as well.
+        // Split by scalars: a quote plus a combining accent is a different Character, but still ends a CSV field.
         let quoted = text.unicodeScalars.split(separator: "\"", omittingEmptySubsequences: false)
             .map { String($0) }.joined(separator: "\"\"")
         return "\"" + (isFormula(text) ? "'" : "") + quoted + "\""
@@ -165,7 +164,7 @@ struct RowText {
         return "=+-@\t\r\n\u{ff1d}\u{ff0b}\u{ff0d}\u{ff20}".unicodeScalars.contains(first)
     }
 
-    /// The text on one line, with nothing in it that controls a terminal.
+    /// The text on one line, without terminal control characters.
     static func line(_ text: String) -> String { readable(Bytes(text), keepsLines: false) }
 
     static func readable(_ bytes: Bytes, keepsLines: Bool) -> String {

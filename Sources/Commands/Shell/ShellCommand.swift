@@ -1,4 +1,4 @@
-// ShellCommand.swift: `martlet shell`, and `dqlite` in the place of the shell of that name.
+// ShellCommand.swift: `martlet shell`, which also replaces dqlite's shell when invoked as `dqlite`.
 // Belongs here: its command line, reading commands. Never here: what each command does (ShellSession.swift).
 // Source: the command line of go-dqlite's shell, observed: what it prints, and where.
 
@@ -35,7 +35,7 @@ enum ShellCommand {
             }
         })
 
-    /// Those of a session, whatever is asked in it.
+    /// The flags of a `ShellSession`, which `martlet top` shares.
     static let flags =
         [
             CommandFlag(
@@ -52,10 +52,10 @@ enum ShellCommand {
             ),
         ] + EndpointFlags.all
 
-    /// Whether this program is called by the name of dqlite's shell, whose behavior it then keeps.
+    /// Whether this program was invoked as `dqlite`, in which case it mimics that shell.
     static let isDqlite = ProcessArguments.program.split(separator: "/").last == "dqlite"
 
-    /// What SQLite and members say may quote what somebody stored or typed.
+    /// Prints an error with control characters escaped, since it may quote stored data or user input.
     private static func printError(_ error: CommandError) {
         Console.warn("Error: " + RowText.readable(Bytes("\(error)"), keepsLines: true))
     }
@@ -63,7 +63,7 @@ enum ShellCommand {
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let session = try ShellSession(flags)
         var words = flags.files
-        // Who types one thing alone means the store that there is.
+        // Drop the ignored DATABASE argument; a lone argument is one unless it looks like SQL or a command.
         if words.count == 2
             || words.first?.contains(where: { $0 == "." || $0.isWhitespace }) == false
                 && (isDqlite || words != ["help"])
@@ -77,7 +77,7 @@ enum ShellCommand {
         for statement in StatementReader.statements(in: text) { try session.run(statement) }
     }
 
-    /// Takes commands from a person, or from a file or a pipe.
+    /// Reads and runs commands from a terminal, a file or a pipe.
     private static func runInteractively(_ session: ShellSession) {
         let editor =
             isatty(STDIN_FILENO) == 1
@@ -107,21 +107,21 @@ enum ShellCommand {
                 session.shouldExit = true
             }
         }
-        // A person has seen it; a script looks at the status.
+        // An interactive user has seen the error; a script needs the exit status.
         if hasFailed, editor == nil { exit(1) }
     }
 }
 
-/// Standard input where it is no terminal.
+/// Standard input when it is not a terminal.
 private enum ScriptInput {
-    /// A program that has written a statement without a semicolon may be waiting for its rows.
+    /// After this pause a statement runs without a semicolon, since the program that wrote it may be awaiting its rows.
     private static let pauseMilliseconds: Int32 = 50
 
     /// - Parameter blocking: whether to wait for a line that has not begun to arrive.
     static func read(blocking: Bool) -> ShellInput {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         guard blocking || poll(&input, 1, pauseMilliseconds) != 0 else { return .paused }
-        // Byte by byte, because poll would not see what a buffer holds.
+        // Unbuffered, because poll cannot see bytes in a user-space buffer.
         var (bytes, byte) = ([UInt8](), UInt8(0))
         while Glibc.read(STDIN_FILENO, &byte, 1) == 1 {
             guard byte != UInt8(ascii: "\n") else {

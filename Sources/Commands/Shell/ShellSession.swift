@@ -1,7 +1,6 @@
-// ShellSession.swift: what each command of the shell does, on one member after another.
-// Belongs here: commands, calls, their answers. Never here: rows as text (RowText.swift), the command line
-// (ShellCommand.swift).
-// Source: go-dqlite's shell, observed: the form of each answer.
+// ShellSession.swift: the implementation of each shell command.
+// Belongs here: commands and RPCs. Never here: formatting rows (RowText.swift), the command line (ShellCommand.swift).
+// Source: go-dqlite's shell, observed: the output format of each command.
 
 internal import Etcd
 internal import Glibc
@@ -19,10 +18,9 @@ final class ShellSession {
     let format: RowFormat
     let timeout: Int
     let isLocal: Bool
-    /// Whether it was told to exit.
     var shouldExit = false
 
-    /// A command that begins with a dot, and what follows it.
+    /// A dot command, with its arguments and summary for the help text.
     private typealias Entry = (name: String, words: String, summary: String)
 
     private static let commands: [Entry] = {
@@ -41,10 +39,10 @@ final class ShellSession {
         return shared + (ShellCommand.isDqlite ? [] : own) + [(".help", "", "this text")]
     }()
 
-    /// The width for which tables are aligned; nil where they have the tabs of dqlite's shell, which scripts may cut.
+    /// The width to fit tables to; nil for tab-separated output as in dqlite's shell, which scripts may parse.
     private var width: Int? { ShellCommand.isDqlite || format != .tabular ? nil : Terminal.width }
 
-    /// What can be completed at the prompt.
+    /// The completion candidates for the prompt.
     static let words =
         commands.map(\.name) + Query.tables.map(\.name)
         + Set(Query.tables.flatMap(\.columns)).sorted()
@@ -61,7 +59,7 @@ final class ShellSession {
             try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout)
     }
 
-    /// The addresses that --servers names; nil if etcdctl's flags say where to ask.
+    /// The addresses given by --servers; nil if etcdctl's flags select the endpoints.
     private static func nodes(_ flags: CommandFlags) throws(CommandError) -> [String]? {
         let text = flags.text("servers")
         guard !text.isEmpty else {
@@ -85,7 +83,7 @@ final class ShellSession {
         return found.map(\.address)
     }
 
-    /// Runs one command, and prints its answer.
+    /// Runs one command, and prints its result.
     func run(_ line: String) throws(CommandError) {
         let words = line.split(separator: " ").map(String.init)
         if !ShellCommand.isDqlite, try runOwn(words) { return }
@@ -94,7 +92,7 @@ final class ShellSession {
         case (".cluster", 1): Console.printLine(text(of: try members()))
         case (".leader", 1): try showLeader()
         case (".describe", 2):
-            // There are no failure domains and weights here.
+            // Martlet has no failure domains or weights, so both are reported as 0.
             let address = try member(at: words[1]).nodeAddress
             Console.printLine(
                 format == .json
@@ -114,7 +112,7 @@ final class ShellSession {
         }
     }
 
-    /// Runs a command that dqlite's shell does not have; false if it is none of these.
+    /// Runs a command that dqlite's shell does not have; returns false if `words` is not such a command.
     private func runOwn(_ words: [String]) throws(CommandError) -> Bool {
         switch (words[0].lowercased(), words.count) {
         case ("exit", 1), ("quit", 1), (".exit", 1), (".quit", 1): shouldExit = true
@@ -175,12 +173,12 @@ final class ShellSession {
     // MARK: the cluster
 
     private func members() throws(CommandError) -> [WireMember] {
-        // It is the answer to a list of members, with more that is left out.
+        // A MemberList response is decoded as a `BootstrapResponse`, ignoring the fields that are not needed.
         let request = MemberListRequest.with { $0.linearizable = true }
         return (try connection.call(.memberList, request) as BootstrapResponse).members
     }
 
-    /// The member with an address, or else with a name or an ID.
+    /// Finds a member by address, or else by name or ID.
     private func member(at word: String) throws(CommandError) -> WireMember {
         let members = try members()
         if let found = members.first(where: { $0.addresses.contains(word) }) { return found }
@@ -230,7 +228,6 @@ final class ShellSession {
                 ? member.nodeAddress : "\(RowText.line(member.name)) at \(member.nodeAddress)")
     }
 
-    /// Runs SQL, and prints its rows.
     private func query(_ sql: String) throws(CommandError) {
         let request = QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }
         let hidesBytes = !ShellCommand.isDqlite && !sql.lowercased().contains("_bytes")
@@ -238,7 +235,7 @@ final class ShellSession {
         do throws(CommandError) {
             try connection.call(.query, request) { (message) throws(WireError) in
                 text.add(try QueryPart(decoding: message))
-                // As for others that write into a pipe: who closed it has seen enough.
+                // The reader closed the pipe, as `head` does: exit quietly.
                 if !text.flush(isLast: false) { exit(0) }
             }
         } catch {
@@ -249,10 +246,10 @@ final class ShellSession {
 }
 
 extension WireMember {
-    /// Its address for other members, HOST:PORT.
+    /// The member's peer address, as HOST:PORT.
     fileprivate var nodeAddress: String { RowText.line(addresses.first ?? "") }
 
-    /// All by which it can be named.
+    /// The HOST:PORT of each peer URL and client URL.
     fileprivate var addresses: [String] {
         (peerURLs + clientURLs).map { url in
             String(

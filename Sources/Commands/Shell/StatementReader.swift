@@ -1,21 +1,21 @@
-// StatementReader.swift: turns the lines of a person or a script into statements.
+// StatementReader.swift: splits interactive or scripted input into statements.
 // Belongs here: where a statement ends. Never here: running it (ShellSession.swift), editing (LineEditor.swift).
 
 internal import Query
 
-/// Collects lines until they are whole statements.
+/// Collects lines until they form complete statements.
 struct StatementReader {
-    /// Lines of a statement that has not ended.
+    /// The lines of an unfinished statement.
     private var pending = ""
 
-    /// The words with which a statement or command begins.
+    /// The keywords that can begin a statement.
     private static let keywords = ["select", "with", "values", "explain", "pragma"]
     /// Commands that are recognized without a dot.
     private static let words = ["help", "exit", "quit"]
 
     var isContinued: Bool { !pending.isEmpty }
 
-    /// Takes a line; a statement ends at a semicolon or an empty line, and a command with its line.
+    /// Adds a line and returns the completed statements; SQL ends at a semicolon or an empty line, a command at once.
     mutating func add(_ line: String) -> [String] {
         let text = line.trimmed
         let isCommand = text.hasPrefix(".") || Self.words.contains(text.lowercased())
@@ -26,14 +26,14 @@ struct StatementReader {
         return Query.isComplete(pending) || text.isEmpty && Query.endsAtStatementBoundary(pending) ? finish() : []
     }
 
-    /// The same for a script, where each line may be a statement without a semicolon.
+    /// Like `add(_:)`, but a line that starts a new statement also ends the pending one, even without a semicolon.
     mutating func add(scripted line: String) -> [String] {
         let first = line.trimmed.prefix { $0.isLetter }.lowercased()
         let begins = line.trimmed.hasPrefix(".") || (Self.keywords + Self.words).contains(first)
         return (begins && !needsQuery ? finish() : []) + add(line)
     }
 
-    /// Whether the pending lines cannot end here, so that a SELECT has to be part of them.
+    /// Whether the pending statement is incomplete, so that a following SELECT continues it.
     private var needsQuery: Bool {
         let tokens = pending.lowercased().split { !$0.isLetter && !"()".contains($0) }
         let depth = pending.count { $0 == "(" } - pending.count { $0 == ")" }
@@ -51,13 +51,13 @@ struct StatementReader {
         }.lowercased().contains("select")
     }
 
-    /// What is pending, as if it had ended.
+    /// Returns the pending text as complete statements, and clears it.
     mutating func finish() -> [String] {
         defer { pending = "" }
         return Self.statements(in: pending)
     }
 
-    /// What stands between semicolons that are no part of a text, a name or a comment; blanks around it go.
+    /// Splits text at semicolons outside of strings, quoted names and comments, and trims each statement.
     static func statements(in text: String) -> [String] {
         var statements: [String] = []
         var open: String?

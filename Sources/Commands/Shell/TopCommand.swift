@@ -1,5 +1,5 @@
-// TopCommand.swift: `martlet top`: who fills the store, and who sends the most requests.
-// Belongs here: what is shown, how often, and the keys. Never here: the figures (ClusterUsage.swift).
+// TopCommand.swift: `martlet top`: the largest key prefixes and the busiest clients.
+// Belongs here: the display, its refresh, and keyboard input. Never here: collecting the data (ClusterUsage.swift).
 
 internal import Etcd
 internal import Glibc
@@ -37,7 +37,7 @@ enum TopCommand {
         quitOnKey()
         var text = screen(usage)
         while true {
-            // To the upper left, and everything behind it is erased.
+            // Move the cursor to the top left, and clear the screen.
             Console.printLine(
                 "\u{1b}[H\u{1b}[2J" + (text + ["", "Press q to quit."]).joined(separator: "\n"))
             sleep(interval)
@@ -103,7 +103,7 @@ enum TopCommand {
         if format == .json { Console.printLine("}") }
     }
 
-    /// Ends the process at q or Ctrl-C, also while a member is being asked, and restores the terminal first.
+    /// Restores the terminal and exits on q or Ctrl-C, even while a query is in progress.
     private static func quitOnKey() {
         var original = termios()
         guard tcgetattr(STDIN_FILENO, &original) == 0 else { return }
@@ -123,9 +123,8 @@ enum TopCommand {
     }
 }
 
-/// The terminal at standard output.
 enum Terminal {
-    /// Its columns; nil if there is none.
+    /// The width in columns; nil if standard output is not a terminal.
     static var width: Int? {
         var size = winsize()
         guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }

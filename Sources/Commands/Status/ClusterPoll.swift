@@ -1,5 +1,5 @@
-// ClusterPoll.swift: asks all members of a cluster for their reports at once, and finds the others from any one.
-// Belongs here: whom to ask, and why a client URL cannot be used. Never here: etcd's responses (EtcdReport.swift).
+// ClusterPoll.swift: requests reports from all members in parallel, discovering the members from any endpoint.
+// Belongs here: which URLs to query, and why one is unusable. Never here: etcd's responses (EtcdReport.swift).
 
 internal import Calls
 internal import Etcd
@@ -10,16 +10,14 @@ internal import Transport
 
 /// One round of requests to client URLs.
 struct ClusterPoll {
-    /// Endpoints may list URLs of their own choice.
+    /// Bounds the fan-out, because an endpoint can return arbitrarily many URLs.
     private static let urlsMax = 4 * ClusterLimits.membersMax
 
     private let endpoints: EndpointFlags
 
     init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
 
-    /// Returns one attempt for each URL that was tried.
-    ///
-    /// - Parameter deadline: of the monotonic clock, in nanoseconds.
+    /// Returns one attempt for each URL that was tried; `deadline` is in monotonic nanoseconds.
     func run(until deadline: UInt64) -> [Survey.Attempt] {
         let parallel = Parallel<Survey.Attempt>()
         var urls: [EndpointURL] = []
@@ -51,7 +49,7 @@ struct ClusterPoll {
         let target = endpoints.target(url)
         do throws(ClientError) {
             let client = try GRPCClient(to: target)
-            // A login needs a quorum, so it is tried only where it is demanded.
+            // A login needs a quorum, so log in only if the server requires it.
             var token = ""
             func call<Response: WireDecodable>(_ method: Method) throws(ClientError) -> Response {
                 do throws(ClientError) {
@@ -74,7 +72,7 @@ struct ClusterPoll {
                 do throws(ClientError) {
                     report.add(try call(.memberList))
                 } catch .refused {
-                    // A learner lists no members; the voters do.
+                    // Learners refuse MemberList; the list comes from a voter.
                 }
                 report.add(client.serverCertificate, at: url)
                 report.addMetrics(from: target, until: deadline)
@@ -85,7 +83,7 @@ struct ClusterPoll {
         }
     }
 
-    /// An error, with what a second look at the port adds to it.
+    /// Describes an error, probing the port again to narrow down the cause.
     private static func explain(_ error: ClientError, at url: EndpointURL, _ target: ClientTarget)
         -> String
     {

@@ -6,7 +6,7 @@ internal import Server
 extension Diagnosis {
     private static let leaderChangesMax = 5
 
-    /// What `martlet status` prints; names and messages of members stay text.
+    /// The output of `martlet status`, with control characters in members' names and messages escaped.
     var text: String {
         var lines =
             survey.members.isEmpty

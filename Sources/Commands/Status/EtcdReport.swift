@@ -1,5 +1,5 @@
-// EtcdReport.swift: a report of a member that makes none: etcd, or an older release of Martlet.
-// Belongs here: what Status, MemberList and /metrics tell. Never here: connections (ClusterPoll.swift).
+// EtcdReport.swift: builds a report for a member that cannot send one: etcd, or an older release of Martlet.
+// Belongs here: interpreting Status, MemberList and /metrics. Never here: connections (ClusterPoll.swift).
 // Source: etcd's rpc.proto and its metrics.
 
 internal import Etcd
@@ -7,7 +7,7 @@ internal import Machine
 internal import Server
 internal import Transport
 
-/// What a client needs of a StatusResponse.
+/// The fields of a StatusResponse that the commands use.
 struct DecodedStatusResponse: WireDecodable {
     var header = ResponseHeader.empty
     var version = ""
@@ -39,11 +39,10 @@ struct DecodedStatusResponse: WireDecodable {
     }
 }
 
-/// Pieces a report together.
 struct EtcdReport {
-    /// Without earlier samples, a member counts as lagging if it lacks so many entries.
+    /// With no history to compare against, a member counts as lagging if it is more than this many entries behind.
     private static let lagMax: UInt64 = 5000
-    /// The metrics are given up this long before the deadline, so that the rest still counts.
+    /// The /metrics request times out this long before the deadline, so that the rest of the report arrives in time.
     private static let marginNanoseconds: UInt64 = 100_000_000
 
     private(set) var report: MemberReport
@@ -65,7 +64,6 @@ struct EtcdReport {
         }
     }
 
-    /// Adds the response of MemberList.
     mutating func add(_ list: BootstrapResponse) { report.members = list.members }
 
     /// Adds the certificate of the client port.
@@ -75,7 +73,7 @@ struct EtcdReport {
             ?? []
     }
 
-    /// Adds what /metrics tells, if the client port serves it in time.
+    /// Adds the values from /metrics, if the client port serves them in time.
     mutating func addMetrics(from target: ClientTarget, until deadline: UInt64) {
         let texts = Parallel.map([target], until: deadline - Self.marginNanoseconds) {
             target -> String in
@@ -89,7 +87,7 @@ struct EtcdReport {
         add(metrics: texts[0] ?? "")
     }
 
-    /// Adds a text in Prometheus' format; its means are those since the member's start.
+    /// Adds metrics in Prometheus text format; latencies are means since the member started.
     mutating func add(metrics text: String) {
         let series = text.split(separator: "\n").compactMap {
             line -> (key: Substring, value: Double)? in

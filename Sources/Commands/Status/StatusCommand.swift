@@ -1,6 +1,6 @@
 // StatusCommand.swift: `martlet status`: whether a cluster is healthy, and if not, why.
-// Belongs here: the flags, the deadline, and evidence that needs a login. Never here: asking (ClusterPoll.swift),
-// judging (Status/Diagnosis), layout (Diagnosis+Text.swift).
+// Belongs here: the flags, the deadline, and evidence that needs a login. Never here: polling (ClusterPoll.swift),
+// rules (Status/Diagnosis), layout (Diagnosis+Text.swift).
 
 internal import Etcd
 internal import Glibc
@@ -59,7 +59,7 @@ enum StatusCommand {
         _exit(diagnosis.exitStatus)
     }
 
-    /// Names the prefixes and the client that findings are about, which reports leave out and only root may query.
+    /// Adds the names of prefixes and clients to the findings; reports omit them, and only root may query them.
     private static func addNames(
         to diagnosis: inout Diagnosis, from reached: [Survey.Attempt], _ endpoints: EndpointFlags,
         until deadline: UInt64

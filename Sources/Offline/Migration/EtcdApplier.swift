@@ -1,6 +1,6 @@
-// EtcdApplier.swift: carries out a request of etcd's log, or refuses it, as etcd did when it applied it.
-// Belongs here: etcd's rules at that moment where they are not ours, and where its releases differ. Never here: what
-// a request does (Executor), the order of requests (EtcdReplay.swift).
+// EtcdApplier.swift: applies or rejects a request from etcd's WAL exactly as etcd did.
+// Belongs here: etcd's apply-time rules where they differ from Martlet's or between etcd releases. Never here:
+// executing a request (Executor), request order (EtcdReplay.swift).
 // Source: the code that applies requests in etcd 3.4 to 3.6, and its advisories: GHSA-rfx7-8w68-q57q (nested
 // transactions are checked since 3.4.42, 3.5.28, 3.6.9) and GHSA-x35m-3gp4-4fh5 (the lease and prev_kv of a put in a
 // transaction since 3.4.44, 3.5.30, 3.6.11). A log does not say which release applied it.
@@ -9,33 +9,29 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// What became of a request of etcd's log.
+/// The result of replaying one request from etcd's WAL.
 enum EtcdOutcome: Equatable {
-    /// It is carried out.
     case applied
-    /// Every release of etcd refused it as well, and nothing was changed.
+    /// Every etcd release also rejects the request; nothing was changed.
     case refused
-    /// The log does not tell what etcd made of it, or it can't be done here. The store may have been changed by it.
+    /// etcd's result is unknown or cannot be reproduced; the request may already have changed the store.
     case stopped(reason: String)
 }
 
-/// Carries out requests that etcd has applied.
 struct EtcdApplier {
     let executor: Executor
 
-    /// What etcd's releases have in common about a request's permission.
+    /// Whether all etcd releases authorize a request, all deny it, or they disagree.
     private enum Permission { case granted, denied, releaseDependent }
 
-    /// Carries out one request.
-    ///
-    /// - Throws: `store` only.
+    /// - Throws: `store` only; rejections are reported in the outcome.
     func apply(
         _ body: ReplicaRequest.Body, by authority: Principal
     ) throws(RequestFailure) -> EtcdOutcome {
         let permission = try permission(body, authority)
         guard permission != .denied else { return .refused }
         if let ambiguity = ambiguity(about: body) { return .stopped(reason: ambiguity) }
-        // Only Martlet carries that out without space.
+        // Out of space, Martlet still accepts a transaction that only claims a compaction; etcd does not.
         if executor.isOutOfSpace, case .txn(let txn) = body, txn.hasTopLevelPut,
             txn.onlyClaimsCompaction
         {
@@ -62,7 +58,7 @@ struct EtcdApplier {
             try checkAsNewest(body, authority)
         }
         let oldest = try passes { () throws(RequestFailure) in
-            // Up to 3.5 nothing is checked from the moment an alarm is raised to its end, or to etcd's next start.
+            // Up to 3.5, etcd skips permission checks while an alarm is active, until it is cleared or etcd restarts.
             if executor.alarms.isEmpty { try checkAsOldest(body, authority) }
         }
         guard newest == oldest else { return .releaseDependent }
@@ -81,7 +77,7 @@ struct EtcdApplier {
         }
     }
 
-    /// Ours are the rules of the newest releases, but for what they ask about leases and empty ranges.
+    /// Applies the rules of the newest etcd releases, which match Martlet's except for leases and empty ranges.
     private func checkAsNewest(
         _ body: ReplicaRequest.Body, _ authority: Principal
     ) throws(RequestFailure) {
@@ -95,7 +91,7 @@ struct EtcdApplier {
             return try checkKeys(ofLease: request.id, authority)
         }
         try executor.authorize(body, by: authority)
-        // etcd looks such a range up in a tree of permissions, and does not find it in some that have its keys.
+        // etcd's interval tree of permissions may miss an empty range even if a permission covers its keys.
         guard body.hasEmptyRange else { return }
         try refusing { () throws(EtcdError) in
             let grant = try executor.auth.checkUserAndRevision(authority.caller)
@@ -103,7 +99,7 @@ struct EtcdApplier {
         }
     }
 
-    /// The rules of the releases that check least.
+    /// Applies the rules of the most permissive etcd releases.
     private func checkAsOldest(
         _ body: ReplicaRequest.Body, _ authority: Principal
     ) throws(RequestFailure) {
@@ -115,7 +111,7 @@ struct EtcdApplier {
         }
     }
 
-    /// Checks the keys of what is not nested.
+    /// Checks the keys of comparisons and top-level operations; nested transactions are not checked.
     private func checkAsOldest(_ txn: TxnRequest, _ authority: Principal) throws(EtcdError) {
         for compare in txn.compare {
             try access(authority).read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
@@ -131,7 +127,7 @@ struct EtcdApplier {
         }
     }
 
-    /// Whoever revokes a lease has to write each of its keys; without keys it is anybody's.
+    /// Revoking a lease needs write permission on all its keys; any user may revoke a lease without keys.
     private func checkKeys(
         ofLease id: Int64, _ authority: Principal
     ) throws(RequestFailure) {
@@ -140,14 +136,14 @@ struct EtcdApplier {
         }
     }
 
-    /// What the user may do with keys; asked for with each key, as etcd asks nothing if there is none.
+    /// The user's key permissions; called per key, because etcd does not check the user if there are no keys.
     private func access(_ authority: Principal) throws(EtcdError) -> KeyAccess {
         KeyAccess(try executor.auth.checkUserAndRevision(authority.caller))
     }
 
-    // MARK: what the log does not tell
+    // MARK: ambiguous outcomes
 
-    /// Why the outcome of a change of permissions can't be known.
+    /// Why the outcome of a permission grant cannot be determined; nil if it can, or for other requests.
     private func ambiguity(about body: ReplicaRequest.Body) -> String? {
         guard case .auth(.grantPermission(let request)) = body, let given = request.permission,
             let role = executor.auth.role(request.role.utf8Bytes)
@@ -158,14 +154,14 @@ struct EtcdApplier {
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
             return "it grants a permission of an unknown type (\(given.kind))"
         }
-        // Of several permissions that begin alike, etcd changes the first if it is the one; else it adds another.
+        // Among permissions with the same start key, etcd updates only the first; otherwise it adds a duplicate.
         let sameStart = role.permissions.filter { $0.key == given.key.array }
         let changed = sameStart.first { $0.rangeEnd == given.rangeEnd.array && $0.kind != kind }
         guard changed != nil, sameStart.count > 1 else { return nil }
         return "etcd may duplicate an updated permission if others start at the same key"
     }
 
-    /// What it means that the executor refuses a request that etcd's permissions allow.
+    /// Classifies the executor's rejection of a request that passed etcd's permission checks.
     private func outcome(of refusal: EtcdError, _ body: ReplicaRequest.Body) -> EtcdOutcome {
         switch refusal {
         case .requestTooLarge, .tooManyRequests:
@@ -186,7 +182,7 @@ struct EtcdApplier {
         }
     }
 
-    /// Whether the last request, which did not fail, left everything as it was.
+    /// Whether the request that just succeeded changed nothing.
     private func hadNoEffect(_ body: ReplicaRequest.Body) -> Bool {
         switch body {
         case .deleteRange, .txn: !executor.hasChangedKeys
@@ -196,14 +192,13 @@ struct EtcdApplier {
 }
 
 extension TxnRequest {
-    /// Whether it has puts that are not nested.
     fileprivate var hasTopLevelPut: Bool {
         (success + failure).contains {
             if case .put = $0 { true } else { false }
         }
     }
 
-    /// Whether something may be changed once the ranges that are not nested are gone.
+    /// Whether the transaction may write after etcd has dropped its top-level range reads.
     fileprivate var mayWrite: Bool {
         (success + failure).contains {
             switch $0 {
@@ -228,7 +223,7 @@ extension TxnRequest {
 }
 
 extension ReplicaRequest.Body {
-    /// Whether a range in it ends before it begins.
+    /// Whether the request has a range whose end is not greater than its start.
     fileprivate var hasEmptyRange: Bool {
         switch self {
         case .deleteRange(let request): request.bounds.isEmpty

@@ -1,5 +1,5 @@
-// EtcdChange.swift: one record of etcd's bucket `key`, compared with everything that has to hold of it.
-// Belongs here: what a record may say. Never here: walking the bucket (EtcdStore), tables (EtcdImporter).
+// EtcdChange.swift: one validated record of etcd's bucket `key`.
+// Belongs here: record validation. Never here: iterating over the bucket (EtcdStore), tables (EtcdImporter).
 // Source: Rules.md M6 (the record), S1, S2.
 
 internal import Bolt
@@ -11,15 +11,15 @@ internal import Storage
 enum EtcdChange {
     case put(WireKeyValue, at: PackedRevision)
     case deletion(key: Bytes, at: PackedRevision)
-    /// A record without a key: a restore wrote it to raise the revision.
+    /// An empty record, which a restore wrote to bump the revision.
     case floor(main: Int64)
 
-    /// The greatest main revision that can be kept.
+    /// The exclusive upper bound of main revisions that Martlet can store.
     static let mainMax: Int64 = 1 << 42
-    /// Far above what any key reaches, and far below where a stored number would overflow.
+    /// Far above any real key version, and far below the point where the stored number would overflow.
     static let versionMax: Int64 = 1 << 40
 
-    /// Reads the record under a cursor.
+    /// Decodes and validates the record at the cursor.
     init(_ cursor: BoltCursor) throws(BoltError) {
         let page = cursor.pageNumber
         func corruptionError(_ reason: String) -> BoltError { .corrupt(page: page, reason: reason) }

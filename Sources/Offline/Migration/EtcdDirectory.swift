@@ -1,6 +1,5 @@
-// EtcdDirectory.swift: where etcd's data directory has its database and its log.
-// Belongs here: names, that nobody uses them, and which log files follow on the database. Never here: their
-// formats.
+// EtcdDirectory.swift: locates the database and the WAL in etcd's data directory.
+// Belongs here: paths, locking out etcd, selecting the WAL files to replay. Never here: file formats.
 // Source: etcd's data directory: member/snap/db, member/snap/*.snap.db, member/wal/*.wal.
 
 internal import Bolt
@@ -16,12 +15,10 @@ package struct EtcdDirectory {
         (self.database, self.logFolder) = (database, logFolder)
     }
 
-    /// Finds both.
-    ///
-    /// - Parameter given: where the log lies, if not beside the database.
+    /// - Parameter given: the WAL directory; empty for the default location next to `snap`.
     package init(_ path: String, logFolder given: String, disk: any Disk) throws(CommandError) {
         let candidates = ["\(path)/snap", "\(path)/member/snap", path]
-        // The last is the folder that a migration moved aside; its WAL stayed beside it.
+        // The last candidate is a `snap` folder that a migration renamed; its WAL is still next to it.
         let isKept = path.split(separator: "/").last?.hasPrefix("snap.etcd") == true
         guard
             let snap = candidates.prefix(isKept ? 3 : 2).first(where: {
@@ -43,7 +40,7 @@ package struct EtcdDirectory {
         }
     }
 
-    /// Whether etcd began here and persisted nothing: it was stopped during its first start.
+    /// Whether etcd was stopped during its first start, before it persisted any data.
     func isUnused(disk: any Disk) throws(CommandError) -> Bool {
         let database = try openDatabase()
         let hasContent = try withFileErrors(database.path) { () throws(BoltError) in
@@ -63,10 +60,9 @@ package struct EtcdDirectory {
         return log.entries.isEmpty && log.outline.committed == 0
     }
 
-    /// Refuses a database file that etcd uses, or that lies beside its log: what was acknowledged last may be in that
-    /// alone.
+    /// Rejects a database file that is in use, or that has a WAL next to it, which may hold newer writes.
     ///
-    /// From then on etcd can't open the file as long as it is open here.
+    /// Also locks the file, so etcd cannot open it until `database` is closed.
     package static func checkStandalone(_ database: InputFile, disk: any Disk) throws(CommandError)
     {
         try lockAgainstEtcd(of: database)
@@ -80,7 +76,7 @@ package struct EtcdDirectory {
                 + "To ignore the WAL, copy only the file elsewhere and pass the copy")
     }
 
-    /// Opens the database; an etcd that is started meanwhile waits until the result is gone.
+    /// Opens and locks the database; an etcd that starts meanwhile blocks until the result is released.
     package func openStore() throws(CommandError) -> EtcdStore {
         try EtcdStore(try openDatabase())
     }
@@ -104,7 +100,7 @@ package struct EtcdDirectory {
         return try scratch.intoInputFile()
     }
 
-    /// Locks a database before anything of it is read: etcd would write over pages that are still to be read.
+    /// Locks a database before it is read, because a running etcd could overwrite pages that are not read yet.
     private static func lockAgainstEtcd(of database: InputFile) throws(CommandError) {
         guard database.lockShared() else {
             throw .refused(
@@ -113,14 +109,14 @@ package struct EtcdDirectory {
         }
     }
 
-    /// What the log has after the database's last entry.
+    /// Reads the WAL entries that follow the database's last applied entry.
     package func replay(after store: EtcdStore, disk: any Disk) throws(CommandError) -> EtcdReplay {
         try replay(log(after: store, disk: disk), on: store)
     }
 
-    /// The log, with what is in the entries after the database's last one.
+    /// Reads the WAL, keeping the payloads of entries that follow the database's last applied entry.
     ///
-    /// - Parameter isCompared: whether it is to be compared with those of other members; then it has more of the past.
+    /// - Parameter isCompared: true to also read one earlier file, for comparison with other members' logs.
     func log(
         after store: EtcdStore, isCompared: Bool = false, disk: any Disk
     ) throws(CommandError) -> EtcdLog {
@@ -129,10 +125,10 @@ package struct EtcdDirectory {
             try files(from: index + 1, andOneBefore: isCompared, disk: disk), after: index)
     }
 
-    /// The requests of a log that follows on a database.
+    /// Decodes the logged requests that are not yet in the database.
     func replay(_ log: EtcdLog, on store: EtcdStore) throws(CommandError) -> EtcdReplay {
         let index = store.consistentIndex
-        // A restore puts its keys into the database alone, and a leader's snapshot does the same.
+        // Keys from a restore or from a leader's snapshot are only in the database, never in the WAL.
         guard index > 0 || log.snapshotIndex == 0 || store.hasKeys else {
             throw .refused(
                 "\(database) is missing or empty, and the WAL in \(logFolder) cannot rebuild it, because it follows a "
@@ -145,7 +141,7 @@ package struct EtcdDirectory {
         return try EtcdReplay(log, after: index, path: logFolder, alarms: alarms)
     }
 
-    /// The log's files from the one that has an entry, or from the one before.
+    /// Loads the WAL files, starting with the one that contains entry `index`, or optionally with its predecessor.
     private func files(
         from index: UInt64, andOneBefore: Bool, disk: any Disk
     ) throws(CommandError) -> [EtcdLogFile] {

@@ -1,7 +1,7 @@
-// EtcdImporter.swift: an etcd database becomes the tables of a new store.
-// Belongs here: what goes where, the pace. Never here: reading bbolt (Bolt/), the directory (StoreBuilder).
+// EtcdImporter.swift: copies an etcd database into the tables of a new store.
+// Belongs here: mapping buckets to tables, batching. Never here: reading bbolt (Bolt/), the directory (StoreBuilder).
 // Source: etcd's storage/schema/bucket.go. Kept: all revisions, compacted revision, leases, users, roles,
-// auth state, alarms. Dropped: members, cluster version, Raft's numbers, which a new cluster makes anew.
+// auth state, alarms. Dropped: members, cluster version and Raft state, which the new cluster recreates.
 
 internal import Bolt
 internal import Etcd
@@ -51,7 +51,7 @@ package final class EtcdImporter {
         try withFileErrors(source.file.path, body)
     }
 
-    /// Copies all changes; returns the revision that a record without a change raised the store to.
+    /// Copies all changes; returns the revision of the last empty record (a revision bump), if any.
     private func copyHistory() throws(CommandError) -> Int64? {
         guard
             let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") }
@@ -82,7 +82,7 @@ package final class EtcdImporter {
         return floor
     }
 
-    /// What was checked is not what is read now.
+    /// The error for a source that changed between verification and import.
     private func sourceChangedError(_ reason: String) -> CommandError {
         .corrupt(file: source.file.path, reason: "it changed while it was read: \(reason)")
     }
@@ -93,7 +93,7 @@ package final class EtcdImporter {
         let meta = MetaTable(connection: connection)
         if let floor { try meta.set(.revisionFloor, to: floor) }
         guard let compacted = source.compacted else { return }
-        // A store whose last rows a compaction removed stands at the compacted revision.
+        // If compaction removed the newest rows, the current revision is the compacted revision.
         if try KeyReader(connection: connection).currentRevision() < compacted {
             try meta.set(.revisionFloor, to: compacted)
         }

@@ -1,9 +1,8 @@
-// EtcdLog.swift: etcd's log of requests: which of them its database does not have yet.
-// Belongs here: frames, checksums, the order of entries. Never here: what entries ask for (EtcdReplay).
-// Source: etcd's write-ahead log as files of 3.4 and 3.5 have it. A frame: 8 bytes little-endian, of which the
-// low 56 bits are the record's size and, if the top bit is set, the low 3 bits of the top byte the padding;
-// then the record {1 type, 2 crc, 3 data} and the padding. The CRC-32C runs on over all data; a record of
-// type 4 says where it stands.
+// EtcdLog.swift: reads etcd's WAL and collects the entries that its database has not applied.
+// Belongs here: frames, checksums, entry order. Never here: the requests in entries (EtcdReplay).
+// Source: the WAL format of etcd 3.4 and 3.5. A frame starts with 8 little-endian bytes: the low 56 bits are the record
+// size and, if the top bit is set, the low 3 bits of the top byte are the padding size. The record {1 type, 2 crc, 3
+// data} and the padding follow. The CRC-32C is cumulative; a record of type 4 holds its current value.
 
 internal import Bolt
 internal import CChecksum
@@ -11,15 +10,14 @@ internal import Etcd
 internal import Glibc
 internal import Member
 
-/// A file of the log, in memory.
+/// A WAL file, loaded into memory.
 struct EtcdLogFile {
     let path: String
     let sequence: UInt64
-    /// The entry that the file begins with.
     let firstIndex: UInt64
     let bytes: [UInt8]
 
-    /// The numbers in a file's name, "0000000000000001-0000000000000a1b.wal"; nil for another file.
+    /// Parses a file name such as "0000000000000001-0000000000000a1b.wal"; nil if it is not a WAL file name.
     static func numbers(ofName name: String) -> (sequence: UInt64, index: UInt64)? {
         guard name.hasSuffix(".wal") else { return nil }
         let parts = name.dropLast(4).split(separator: "-", omittingEmptySubsequences: false)
@@ -30,9 +28,9 @@ struct EtcdLogFile {
     }
 }
 
-/// An entry of etcd's Raft (raftpb.Entry).
+/// An entry of etcd's Raft log (raftpb.Entry).
 struct EtcdEntry: WireDecodable {
-    /// The type of entries that change the members.
+    /// The entry type of a membership change.
     static let memberChange: Int32 = 1
 
     var type: Int32 = 0
@@ -55,31 +53,31 @@ struct EtcdEntry: WireDecodable {
     }
 }
 
-/// What a log says: entries after an index, and what was known to be committed.
+/// The contents of a WAL: the entries after a given index, and the commit index.
 struct EtcdLog {
-    /// Entries after the index that was asked for, in order.
+    /// The entries after the requested index, in order.
     private(set) var entries: [EtcdEntry] = []
-    /// Which entries there are, those before included.
+    /// A summary of all entries that were read, including those up to the requested index.
     private(set) var outline = EtcdLogOutline.empty
-    /// Whose log it is; nil if it does not say.
+    /// The cluster and member that wrote the WAL; nil if it has no metadata record.
     private(set) var owner: Identity?
     /// The entry at which etcd last saved or received a snapshot; 0 if it never did.
     private(set) var snapshotIndex: UInt64 = 0
     /// The member's current term, which an election may have raised above that of its last entry.
     private(set) var currentTerm: UInt64 = 0
-    /// A record at the very end that a crash cut off.
+    /// Whether a crash cut off the last record.
     private(set) var hasTornTail = false
     private let after: UInt64
     private var checksum: UInt32 = 0
     private var hasChecksum = false
 
-    /// Bytes of entries that are kept; a database is never that far behind its log.
+    /// The limit on buffered entry bytes; a database never lags this far behind its WAL.
     static let entryBytesMax = 1 << 30
     private var entryBytes = 0
 
-    /// Reads files that follow on one another.
+    /// Reads consecutive WAL files.
     ///
-    /// - Throws: `damaged` for anything but a record that is cut off at the end of the last file.
+    /// - Throws: `corrupt` for any invalid record except a torn one at the end of the last file.
     init(_ files: [EtcdLogFile], after index: UInt64) throws(CommandError) {
         after = index
         for (position, file) in files.enumerated() {
@@ -92,7 +90,7 @@ struct EtcdLog {
         while offset + 8 <= file.bytes.count {
             let lengthField = file.bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
             if lengthField == 0 {
-                // The end, unless something stands behind it.
+                // A zero length marks the end of the file's data, unless a record follows.
                 guard !Self.hasRecord(file.bytes, after: offset) else {
                     throw Self.corruptionError(file, offset, "zeros followed by a record")
                 }
@@ -133,10 +131,9 @@ struct EtcdLog {
         }
     }
 
-    /// A bad record: the torn end of the log, or damage.
+    /// Accepts an invalid record if it is the torn tail of the log, and throws otherwise.
     ///
-    /// A crash leaves sectors of zeroes where it had not written yet; what was written whole and is wrong
-    /// now, or has more behind it, is damage.
+    /// A crash leaves unwritten sectors zeroed. A bad record that is complete, or precedes another, is corruption.
     private mutating func handleBadRecord(
         _ file: EtcdLogFile, _ offset: Int, _ isLast: Bool, _ reason: String
     ) throws(CommandError) {
@@ -148,17 +145,17 @@ struct EtcdLog {
 
     private static let sectorBytes = 512
 
-    /// Whether a bad record is one that a crash cut off; everything in doubt is damage.
+    /// Whether an invalid record is a torn write; doubtful cases count as corruption.
     ///
-    /// A damaged length looks like a cut too: it is told by what lies behind. A sector that was never
-    /// written follows on one that was written to its end, and no record follows on a torn one.
+    /// A corrupt length field resembles a torn write, so the following bytes decide: no record follows a torn one, and
+    /// its first unwritten sector comes right after a sector that was written to its end.
     private static func isTorn(_ bytes: [UInt8], from offset: Int) -> Bool {
         let lengthField = bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
         let size = lengthField & 0x00FF_FFFF_FFFF_FFFF
         guard !hasRecord(bytes, after: offset + 8) else { return false }
         let padding = lengthField >> 63 == 1 ? lengthField >> 56 & 7 : 0
         guard size + padding <= UInt64(bytes.count - offset - 8) else {
-            // The file itself is cut: what was prepared for more would end in zeroes.
+            // The file may be truncated; a file with preallocated space left would end in zeros.
             return bytes.suffix(sectorBytes).contains { $0 != 0 }
         }
         let end = offset + 8 + Int(size)
@@ -173,21 +170,20 @@ struct EtcdLog {
         return false
     }
 
-    /// Whether nothing but zeroes follow from an offset on.
     private static func isZero(_ bytes: [UInt8], from offset: Int) -> Bool {
         bytes.withUnsafeBytes { all in
             guard offset < all.count, let start = all.baseAddress?.advanced(by: offset) else {
                 return true
             }
-            // Each byte is as the one before it, and the first one is zero.
+            // All bytes are zero if the first is zero and each equals its predecessor.
             return all[offset] == 0 && memcmp(start, start + 1, all.count - offset - 1) == 0
         }
     }
 
-    /// Whether something that has the form of a record stands behind an offset.
+    /// Whether a well-formed record starts at or after an offset.
     private static func hasRecord(_ bytes: [UInt8], after offset: Int) -> Bool {
         var position = (offset + 7) / 8 * 8
-        // Most of a file is room for what comes: to look at each place in it takes a second.
+        // Fast path: most of a file is preallocated zeros, and probing every offset takes a second.
         guard !isZero(bytes, from: position) else { return false }
         while position + 8 < bytes.count {
             defer { position += 8 }
@@ -215,7 +211,7 @@ struct EtcdLog {
         .corrupt(file: file.path, reason: "the log is corrupt at offset \(offset): \(reason)")
     }
 
-    /// The record's data if its checksum is right.
+    /// Verifies the record and advances the running checksum; returns its data, or nil on a mismatch.
     private mutating func checked(_ record: EtcdLogRecord) -> Bytes? {
         if record.type == EtcdLogRecord.checksumType {
             guard !hasChecksum || record.checksum == checksum else { return nil }
@@ -231,7 +227,7 @@ struct EtcdLog {
         return record.data
     }
 
-    /// Notes what a record says; false if there is no such kind.
+    /// Applies a record to the parsed state; returns false if its type is unknown.
     private mutating func apply(_ type: Int64, _ data: Bytes) throws(WireError) -> Bool {
         switch type {
         case EtcdLogRecord.entryType:
@@ -242,7 +238,7 @@ struct EtcdLog {
                     martlet_crc32c(0, $0.baseAddress, $0.count)
                 })
             guard entry.index > after else { return true }
-            // An entry takes the place of what a deposed leader had written there and behind.
+            // An entry replaces a deposed leader's entries at the same and later indexes.
             while let last = entries.last, last.index >= entry.index {
                 entryBytes -= last.data.count
                 entries.removeLast()
@@ -263,7 +259,7 @@ struct EtcdLog {
     }
 }
 
-/// Who writes a log (etcdserverpb.Metadata).
+/// The member that wrote a WAL (etcdserverpb.Metadata).
 private struct EtcdLogOwner: WireDecodable {
     var memberID: UInt64 = 0
     var clusterID: UInt64 = 0
@@ -281,7 +277,7 @@ private struct EtcdLogOwner: WireDecodable {
     }
 }
 
-/// A place from which the log can be read (walpb.Snapshot).
+/// A snapshot marker, from which replay can start (walpb.Snapshot).
 private struct EtcdLogSnapshot: WireDecodable {
     var index: UInt64 = 0
 

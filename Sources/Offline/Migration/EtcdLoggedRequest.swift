@@ -1,31 +1,30 @@
-// EtcdLoggedRequest.swift: a request as etcd's log has it, in the executor's terms.
-// Belongs here: which fields matter, whose request it is. Never here: carrying it out (EtcdReplay.swift).
+// EtcdLoggedRequest.swift: decodes a request from etcd's WAL into a request for the executor.
+// Belongs here: the relevant fields and the requesting user. Never here: applying it (EtcdReplay.swift).
 // Source: etcd raft_internal.proto and etcdserver.proto; Rules.md A5-A9, A14.
 
 internal import Etcd
 internal import Member
 
-/// Why an entry can't be carried out.
+/// Why a WAL entry cannot be replayed.
 enum EtcdRequestError: Error {
-    /// It is not what etcd writes.
     case wire(WireError)
     /// A field that no release up to 3.6 writes.
     case unknown(field: UInt32)
-    /// Releases before 3.5 write passwords as they are; this one can't be hashed.
+    /// The password hash is invalid, or a plaintext password (logged before etcd 3.5) cannot be hashed.
     case password
-    /// Up to 3.4 it is a password like others; since 3.5 nobody can log in with it.
+    /// An empty password is valid up to etcd 3.4, but allows no login since 3.5.
     case emptyPassword
 }
 
 /// A request in etcd's log (etcdserverpb.InternalRaftRequest).
 struct EtcdLoggedRequest: WireDecodable {
-    /// The message of a field that changes something.
+    /// The field number and encoded message of a mutating request.
     struct Change: Equatable {
         let field: UInt32
         let message: Bytes
     }
 
-    /// etcdserverpb.RequestHeader: who asked, under which auth revision.
+    /// etcdserverpb.RequestHeader: the requesting user and its auth revision.
     private struct Header: WireDecodable {
         var user = ""
         var authRevision: UInt64 = 0
@@ -43,9 +42,9 @@ struct EtcdLoggedRequest: WireDecodable {
         }
     }
 
-    /// At most one in what etcd writes.
+    /// etcd writes at most one change per entry.
     private(set) var changes: [Change] = []
-    /// A request of the API before v3, which changes nothing that v3 has.
+    /// An API v2 request, which does not affect v3 data.
     private(set) var v2Request: EtcdV2Request?
     private var header = Header()
     private var unknown: UInt32?
@@ -54,13 +53,12 @@ struct EtcdLoggedRequest: WireDecodable {
 
     static var empty: Self { Self() }
 
-    /// Reads the data of an entry.
     init(_ data: Bytes) throws(EtcdRequestError) {
         self = try Self.read(data.array)
         if let unknown { throw .unknown(field: unknown) }
     }
 
-    /// As etcd does: what is no such request is one of the API before v3.
+    /// Decodes a v3 request and, like etcd, falls back to API v2 if that fails.
     private static func read(_ data: [UInt8]) throws(EtcdRequestError) -> Self {
         do throws(WireError) {
             return try Self(decoding: data)
@@ -76,15 +74,14 @@ struct EtcdLoggedRequest: WireDecodable {
         while let field = try reader.nextField() {
             switch field.number {
             case 2:
-                // A request of the old API within this one. By itself such a request has its method here, and no
-                // method's name can be read as a message: so nothing is taken for both.
+                // A wrapped v2 request. A bare one has its method name here, which never parses as a message.
                 var request = EtcdV2Request()
                 try reader.message(field, into: &request)
                 v2Request = request
             case 4...10, 1000, 1011, 1100, 1101, 1103...1105, 1200, 1201, 1203, 1204:
                 changes.append(Change(field: field.number, message: try reader.bytes(field)))
             case 100: try reader.message(field, into: &header)
-            // Id, requests that only read, logins, remaining times, cluster version, members.
+            // Ignored: request ID, reads, logins, lease checkpoints, cluster version, member attributes.
             case 1, 3, 11, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900:
                 try reader.skip(field)
             default:
@@ -94,9 +91,10 @@ struct EtcdLoggedRequest: WireDecodable {
         }
     }
 
-    /// On whose authority etcd carries a change out.
+    /// The principal as which etcd applies a change.
     ///
-    /// Compactions, grants and alarms it checks before they are written down, if at all; the rest when it applies them.
+    /// etcd authorizes compactions, lease grants and alarms before logging them, if at all; other requests at apply
+    /// time.
     func authority(of change: Change) -> Principal {
         if [7, 8, 10].contains(change.field) { return .member }
         guard !header.user.isEmpty else { return .anonymous }
@@ -105,9 +103,9 @@ struct EtcdLoggedRequest: WireDecodable {
 }
 
 extension EtcdLoggedRequest.Change {
-    /// The request in the executor's terms.
+    /// Converts the change to a request for the executor.
     ///
-    /// - Parameter entry: the index of the entry that has it.
+    /// - Parameter entry: the index of the WAL entry, used to derive password salts.
     func body(entry: UInt64) throws(EtcdRequestError) -> ReplicaRequest.Body {
         switch field {
         case 4: .put(try decoded())
@@ -127,7 +125,7 @@ extension EtcdLoggedRequest.Change {
         case 1011: return .disable
         case 1100:
             var request: AuthUserAddRequest = try decoded()
-            // Without any of both it is of 3.4: later releases always hash what they are given.
+            // With neither a hash nor a password, the entry is from 3.4: later releases always log a hash.
             request.hashedPassword =
                 request.options.noPassword
                 ? ""
@@ -163,10 +161,9 @@ extension EtcdLoggedRequest.Change {
         }
     }
 
-    /// A password's hash as the tables have it: since 3.5 the log has it in base64, before it has the password.
+    /// Returns the password hash to store; etcd logs a base64 hash since 3.5, and the plaintext password before.
     ///
-    /// - Parameter salt: what the salt is made of. It is not random, for whoever imports the same directory for
-    ///   another member must come to the same bytes.
+    /// - Parameter salt: the seed of the salt, which is deterministic so that imports for all members are identical.
     private static func hash(
         _ base64: String, of password: String, salt: String
     ) throws(EtcdRequestError) -> String {

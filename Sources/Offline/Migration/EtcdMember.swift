@@ -1,4 +1,4 @@
-// EtcdMember.swift: a member of etcd whose process has ended: who it is, and all that it had written down.
+// EtcdMember.swift: the identity and persisted state of a stopped etcd member.
 // Belongs here: opening and locking its directory. Never here: whose data the cluster adopts (MigrationVote.swift).
 
 internal import Bolt
@@ -6,14 +6,14 @@ internal import Etcd
 package import Member
 package import Storage
 
-/// A stopped member of etcd; its database stays locked, so that etcd can't start, as long as this lives.
+/// A stopped etcd member; this object keeps the database locked, so that etcd cannot start.
 package final class EtcdMember {
     package let identity: Identity
     package let members: EtcdMembers
     package let outline: EtcdLogOutline
-    /// Bytes that are read to take everything over.
+    /// The size of the database file that a migration reads.
     package let byteCount: UInt64
-    /// What became of the keys of API v2, once everything was copied.
+    /// The result of importing API v2 keys; valid after `copy(into:)`.
     package private(set) var v2Outcome = EtcdV2Outcome.imported(keys: 0)
     /// Whether the database has applied entries that the WAL does not have.
     let isAheadOfLog: Bool
@@ -25,7 +25,7 @@ package final class EtcdMember {
     private let replay: EtcdReplay
     private let v2Content: EtcdV2Content
 
-    /// Reads the log of a member, and from its database who belongs to the cluster.
+    /// Reads the member's WAL and the cluster membership.
     package init(_ directory: EtcdDirectory, disk: any Disk) throws(CommandError) {
         let store = try directory.openStore()
         let log = try directory.log(after: store, isCompared: true, disk: disk)
@@ -50,8 +50,7 @@ package final class EtcdMember {
         }
         v2Content = EtcdV2Content(beside: store, logFolder: directory.logFolder, disk: disk)
         if case .keys(let keys) = v2Content {
-            // That is what counts for etcd up to 3.5. After a restore by 3.4 its database still names the members of
-            // the cluster that the snapshot was made in.
+            // Up to 3.5 the v2 store is authoritative: after a 3.4 restore, the database still lists the old members.
             var known = try withFileErrors(directory.logFolder) { () throws(JSONError) in
                 try keys.members()
             }
@@ -81,7 +80,7 @@ package final class EtcdMember {
         isAheadOfLog = store.consistentIndex > max(log.outline.last, log.snapshotIndex)
     }
 
-    /// Makes the tables of a new store, with all that the member had.
+    /// Copies all of the member's data into the tables of a new store.
     func copy(into builder: StoreBuilder) throws(CommandError) {
         let cluster = NewCluster(members: members.rows, identity: identity)
         try EtcdImporter(store, into: builder, cluster: cluster).run()

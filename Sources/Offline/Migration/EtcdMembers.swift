@@ -1,6 +1,5 @@
-// EtcdMembers.swift: who belongs to an etcd cluster, as one of its members has written it down.
-// Belongs here: the buckets of members, and the changes in the log behind them. Never here: who votes for whom
-// (MigrationVote.swift).
+// EtcdMembers.swift: the membership of an etcd cluster, as persisted by one member.
+// Belongs here: the member buckets and later changes in the WAL. Never here: voting (MigrationVote.swift).
 // Source: etcd's buckets `members` (id in hexadecimal, the member as JSON) and `members_removed`; raftpb.ConfChange
 // and its context in entries of type 1; up to 3.5 also the tree of API v2: /0/members/ID/{raftAttributes,attributes},
 // /0/removed_members/ID.
@@ -12,15 +11,13 @@ package import Storage
 
 /// The members of an etcd cluster.
 package struct EtcdMembers: Equatable, Sendable {
-    /// By ascending id.
+    /// Sorted by member ID.
     package private(set) var rows: [MemberRow] = []
-    /// Ids that never come back (K5), by ascending number.
+    /// The sorted IDs of removed members, which can never rejoin (K5).
     private(set) var removed: [UInt64] = []
 
-    /// Nobody yet.
     init() {}
 
-    /// Reads what the database has.
     init(_ bolt: BoltDatabase) throws(BoltError) {
         if let cursor = try bolt.bucket("members") {
             while try cursor.next() {
@@ -40,9 +37,9 @@ package struct EtcdMembers: Equatable, Sendable {
         }
     }
 
-    /// Reads etcd's own part of the tree of API v2.
+    /// Reads the membership from etcd's internal subtree of the v2 store.
     ///
-    /// - Parameter nodes: by their parents' numbers; the topmost lie in `EtcdV2Nodes.cluster`.
+    /// - Parameter nodes: the subtree's nodes; the parent of the top-level ones is `EtcdV2Nodes.cluster`.
     init(tree nodes: [TreeNode]) throws(JSONError) {
         let children = Dictionary(grouping: nodes, by: \.parent)
         func directory(_ name: String) -> [TreeNode] {
@@ -61,7 +58,7 @@ package struct EtcdMembers: Equatable, Sendable {
         UInt64(String(decoding: name, as: UTF8.self), radix: 16) ?? 0
     }
 
-    /// Takes names and client URLs that these members have elsewhere, where there are none here.
+    /// Fills empty names and client URLs from the same members in `others`.
     mutating func fillMissing(from others: EtcdMembers) {
         for index in rows.indices {
             guard let other = others.rows.first(where: { $0.id == rows[index].id }) else {
@@ -72,10 +69,10 @@ package struct EtcdMembers: Equatable, Sendable {
         }
     }
 
-    /// Takes what a member told of itself over API v2, if the request is of that kind.
+    /// Applies a v2 request in which a member publishes its name and client URLs; ignores other requests.
     mutating func apply(_ request: EtcdV2Request) throws(JSONError) {
         let names = V2Path(.keys, request.path.array).names
-        // Clients' keys lie below another first name, and may be called the same.
+        // Check the root, too: client keys are under another root and may have the same path.
         guard names.count == 4, names[0].elementsEqual("0".utf8),
             names[1].elementsEqual("members".utf8), names[3].elementsEqual("attributes".utf8),
             let index = rows.firstIndex(where: { $0.id == Self.id(names[2]) })
@@ -85,9 +82,9 @@ package struct EtcdMembers: Equatable, Sendable {
         (rows[index].name, rows[index].clientURLs) = (text.row.name, text.row.clientURLs)
     }
 
-    /// Does what an entry of the log says; the database may have it already.
+    /// Applies a membership change from the WAL, which the database may already reflect.
     ///
-    /// - Throws: `WireError` or `JSONError` for what etcd does not write.
+    /// - Throws: `JSONError` if the change's context is malformed.
     mutating func apply(_ change: EtcdMemberChange) throws(JSONError) {
         switch change.kind {
         case EtcdMemberChange.removal: remove(change.memberID)
@@ -97,7 +94,7 @@ package struct EtcdMembers: Equatable, Sendable {
             guard !removed.contains(row.id) else { return }
             guard let index = rows.firstIndex(where: { $0.id == row.id }) else { return set(row) }
             if text.isPromotion { return rows[index].role = .voter }
-            // Name and client URLs a member tells itself, by other requests.
+            // The name and client URLs are published by the member itself, in separate requests.
             rows[index].peerURLs = row.peerURLs
         default: return
         }
@@ -117,7 +114,7 @@ package struct EtcdMembers: Equatable, Sendable {
     }
 }
 
-/// A change of the members in etcd's log (raftpb.ConfChange).
+/// A membership change in etcd's WAL (raftpb.ConfChange).
 struct EtcdMemberChange: WireDecodable {
     static let addition: Int32 = 0
     static let removal: Int32 = 1
@@ -142,10 +139,10 @@ struct EtcdMemberChange: WireDecodable {
     }
 }
 
-/// A member as etcd's JSON has it.
+/// A member in etcd's JSON encoding.
 private struct EtcdMemberJSON {
     private(set) var row: MemberRow
-    /// Whether the change it stands in makes a learner vote.
+    /// Whether the enclosing membership change promotes a learner.
     private(set) var isPromotion = false
 
     init(id: UInt64) {
@@ -157,13 +154,12 @@ private struct EtcdMemberJSON {
         try read(bytes)
     }
 
-    /// The member, who must have an id.
     func validatedRow() throws(JSONError) -> MemberRow {
         guard row.id != 0 else { throw .unexpected(offset: 0, expected: "a member's id") }
         return row
     }
 
-    /// Takes the fields that a text has.
+    /// Merges the fields of a JSON object into `row`.
     mutating func read(_ bytes: [UInt8]) throws(JSONError) {
         var reader = JSONReader(bytes)
         try reader.open("{")

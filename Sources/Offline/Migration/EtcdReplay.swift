@@ -1,17 +1,17 @@
-// EtcdReplay.swift: requests that etcd's log has and its database has not, carried out on the new store.
-// Belongs here: the order of entries, handing them on. Never here: the form of requests (EtcdLoggedRequest.swift),
-// whether etcd applied them (EtcdApplier.swift).
-// Nothing that clients may have been told to be done is left out: what can't be carried out ends the import.
+// EtcdReplay.swift: replays onto the new store the requests that are in etcd's WAL but not in its database.
+// Belongs here: entry order and batching. Never here: decoding requests (EtcdLoggedRequest.swift), deciding whether
+// etcd applied them (EtcdApplier.swift).
+// No request that may have been acknowledged is skipped: one that cannot be replayed aborts the import.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// The entries that a database is behind its log by.
+/// The WAL entries that an etcd database has not applied yet.
 package struct EtcdReplay {
-    /// A request, and whose it is.
+    /// A request and the principal that made it.
     struct Step {
-        /// The entry that has it.
+        /// The index of the WAL entry.
         let entry: UInt64
         let body: ReplicaRequest.Body
         /// The request's encoded size.
@@ -23,28 +23,24 @@ package struct EtcdReplay {
     let entryCount: Int
     let firstIndex: UInt64
     package let lastIndex: UInt64
-    /// Entries that were not known to be committed.
+    /// The number of entries beyond the commit index.
     let uncommitted: Int
-    /// Of the log.
+    /// The WAL directory, for error messages.
     private let path: String
-    /// Those of the database, under which etcd went on with the log.
+    /// The database's alarms, which were active when etcd applied the following entries.
     private let alarms: [AlarmRow]
 
-    /// One transaction ends at this many requests or bytes of them, and after as many changes as a leader's: the store
-    /// takes 64 MiB and 65,536 pages at once.
+    /// Limits per transaction, in addition to `changesPerBatchMax`: the store accepts 64 MiB and 65,536 pages at once.
     private static let requestsPerBatch = 1000
     private static let bytesPerBatch = 8 << 20
 
-    /// - Parameters:
-    ///   - log: its entries follow on `database`'s consistent index.
-    ///   - path: of the log, for messages.
-    ///   - alarms: what is raised in `database`.
+    /// - Parameter index: the database's consistent index, after which the entries of `log` must start.
     init(
         _ log: EtcdLog, after index: UInt64, path: String, alarms: [AlarmRow] = []
     ) throws(CommandError) {
         let last = log.entries.last?.index ?? index
         guard log.outline.committed <= last else {
-            // Its leader had sent it a snapshot, which was not yet its database when it stopped.
+            // The member stopped after receiving a snapshot from its leader but before installing it.
             throw .refused(
                 "\(path): entries through \(log.outline.committed) are committed, but the log and the database "
                     + "have them through \(last) only. \(Self.advice)")
@@ -58,7 +54,7 @@ package struct EtcdReplay {
                         + "entry \(index): entry \(expected) is missing. \(Self.advice)")
             }
             expected += 1
-            // Changes of the members are for the new cluster to make.
+            // Skip membership changes and no-ops: the new cluster has its own membership.
             guard entry.type == 0, !entry.data.isEmpty else { continue }
             do throws(EtcdRequestError) {
                 let request = try EtcdLoggedRequest(entry.data)
@@ -107,12 +103,12 @@ package struct EtcdReplay {
         "Start etcd on this directory once and stop it with SIGTERM, or import a snapshot from \"etcdctl "
         + "snapshot save\""
 
-    /// Carries the requests out, in the order of the log.
+    /// Applies the requests in log order.
     package func run(on builder: StoreBuilder, cluster: NewCluster) throws(CommandError) {
         guard !steps.isEmpty else { return }
         let progress = Progress(
             "replaying the log", total: UInt64(steps.count), isQuiet: builder.isQuiet)
-        // The importer left one NOSPACE of several. Here the log may end that one, and etcd refused under the others.
+        // The importer merged NOSPACE alarms into one. Restore all: the WAL may clear one while others stay active.
         try builder.write { (connection) throws(StorageError) in
             try EtcdAlarms.raise(alarms, on: connection)
         }
@@ -151,7 +147,7 @@ package struct EtcdReplay {
                     ? "" : "; the last \(uncommitted) entries were not known to be committed"))
     }
 
-    /// Carries a request out; false if it is refused.
+    /// Applies one request; returns false if it is rejected.
     private func apply(
         _ step: Step, by applier: EtcdApplier, _ store: String
     ) throws(CommandError) -> Bool {

@@ -1,5 +1,5 @@
-// EtcdStore.swift: an etcd database: its buckets by name, its few numbers, and a look at all of it.
-// Belongs here: reading. Never here: writing any of it into tables (EtcdImporter).
+// EtcdStore.swift: an etcd database: its buckets, its metadata, and full verification.
+// Belongs here: reading. Never here: writing the data into tables (EtcdImporter).
 // Source: etcd's storage/schema/bucket.go; etcdutl/snapshot/v3_snapshot.go (the checksum of snapshot status).
 
 internal import Bolt
@@ -8,21 +8,20 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// An etcd database file of 3.4 to 3.7, open for reading; confined to its thread.
+/// A database file of etcd 3.4 to 3.7, open for reading; confined to one thread.
 package final class EtcdStore {
     let file: InputFile
     let bolt: BoltDatabase
-    /// The last Raft entry whose effect is in the file; 0 if it does not say.
+    /// The last Raft entry that was applied to the file; 0 if not recorded.
     let consistentIndex: UInt64
-    /// Whether it has any revision of a key.
     let hasKeys: Bool
-    /// Of 3.6 and later; nil of older releases.
+    /// Nil before etcd 3.6.
     let storageVersion: String?
-    /// The compacted revision, whether its rows are gone or not; nil if there was no compaction.
+    /// The revision of the latest compaction, finished or not; nil if there was none.
     let compacted: Int64?
-    /// Whether rows up to it may still be there.
+    /// Whether the latest compaction is unfinished, so that compacted rows may remain.
     let isCompacting: Bool
-    /// How many records of changes `verify` found; nil before.
+    /// The number of records in the bucket `key`; nil until `verify` has run.
     private(set) var recordCount: Int?
 
     private static let metaBucket = "meta"
@@ -52,7 +51,7 @@ package final class EtcdStore {
                 default: continue
                 }
             }
-            // What "etcdctl backup" of API v2 writes has no keys of v3.
+            // The output of the API v2 command "etcdctl backup" has no bucket of v3 keys.
             guard hasKeys || index > 0 else {
                 throw .unrecognizedFormat(reason: "a bbolt file without the bucket \"key\"")
             }
@@ -101,7 +100,7 @@ package final class EtcdStore {
         }
     }
 
-    /// Looks at every page and record, and says what there is.
+    /// Verifies every page and record, and returns summary statistics.
     package func verify(isQuiet: Bool) throws(CommandError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)
         var stats = EtcdBucketStats()
@@ -131,11 +130,11 @@ package final class EtcdStore {
 private struct EtcdBucketStats {
     private var checksum: UInt32 = 0
     private var isKeys = false
-    /// Of the last change; the first revision that has any is 1.
+    /// The revision of the previous record, for the order check; real records start at revision 1.
     private var last = PackedRevision.last(of: 0)
     var revision: Int64 = 1
     var records = 0
-    /// Hashes of the keys that exist: 16 bytes a key, however long it is.
+    /// Hashes of the live keys, which cost 16 bytes per key regardless of its length.
     var live: Set<Int> = []
 
     var hash: UInt32 { checksum }

@@ -12,13 +12,13 @@ package struct EtcdV2Backfill {
     private let logFolder: String
     private let files: MigrationFiles
 
-    /// - Parameter logFolder: where etcd had its log, if not beside its database.
+    /// - Parameter logFolder: etcd's WAL directory; empty for the default location.
     package init(_ directory: DataDirectory, logFolder: String) {
         (self.directory, self.logFolder) = (directory, logFolder)
         files = MigrationFiles(directory)
     }
 
-    /// Adds the keys, if a store that came from etcd never had a tree; returns what is to be said of it, or nil.
+    /// Adds the keys if the migrated store has no v2 tree yet; returns a message to log, or nil.
     package func add() throws(CommandError) -> String? {
         guard
             try withStorageErrors(
@@ -36,7 +36,7 @@ package struct EtcdV2Backfill {
                 )
             }
         } catch {
-            // The start opens the store next, and other members may mend it.
+            // Not fatal: startup opens the store next, and may repair it from other members.
             return "could not check \(files.keptPath) for API v2 keys: \(error)"
         }
         let outcome: EtcdV2Outcome
@@ -56,8 +56,7 @@ package struct EtcdV2Backfill {
         return outcome.note
     }
 
-    /// - Parameter isSingleNode: whether no other member has to get the same. If there are others, nobody knows whose files
-    ///   have most, and the keys are only counted.
+    /// - Parameter isSingleNode: false to only count the keys, as another member's files may be more up to date.
     private func add(to store: StoppedStore, isSingleNode: Bool) throws(CommandError) -> EtcdV2Outcome {
         let disk = directory.disk
         let content: EtcdV2Content

@@ -1,20 +1,20 @@
-// EtcdV2Keys.swift: what a stopped member has of etcd's API v2, which its database has not.
-// Belongs here: the newest snapshot, the log since, their way into the tables. Never here: JSON (EtcdV2Snapshot.swift),
-// what a change does (Member/V2).
+// EtcdV2Keys.swift: the API v2 keys of a stopped etcd member, which are stored outside its database.
+// Belongs here: reading the newest snapshot and the WAL after it, writing the tables. Never here: JSON
+// (EtcdV2Snapshot.swift), executing changes (Member/V2).
 // Source: etcd 3.5: member/snap/TERM-INDEX.snap is a snappb.snapshot {1 checksum, 2 data}, its data a raftpb.Snapshot
-// {1 data, 2 metadata {2 index}}, and that one's data the tree as JSON. Since 3.6 there is no such API.
+// {1 data, 2 metadata {2 index}}, whose data is the tree as JSON. etcd 3.6 removed API v2.
 
 internal import CChecksum
 internal import Etcd
 internal import Member
 package import Storage
 
-/// What became of the keys of API v2 that an etcd had.
+/// The result of importing etcd's API v2 keys.
 package enum EtcdV2Outcome: Equatable, Sendable {
     case imported(keys: Int)
     case unreadable(String)
 
-    /// What is to be said; nil if there were none.
+    /// A message for the operator; nil if there were no keys.
     package var note: String? {
         switch self {
         case .imported(keys: 0): nil
@@ -26,14 +26,14 @@ package enum EtcdV2Outcome: Equatable, Sendable {
     }
 }
 
-/// What a member's files have of API v2.
+/// The API v2 data in a member's files.
 package enum EtcdV2Content {
-    /// It is of a release without that.
+    /// The files are from etcd 3.6 or later, which has no API v2.
     case none
     case keys(EtcdV2Keys)
     case unreadable(String)
 
-    /// Reads what lies beside a database.
+    /// Reads the snapshot files next to the database, and the WAL.
     package init(beside database: EtcdStore, logFolder: String, disk: any Disk) {
         guard database.storageVersion == nil else {
             self = .none
@@ -47,7 +47,7 @@ package enum EtcdV2Content {
         }
     }
 
-    /// Copies the keys into a store that has none.
+    /// Copies the keys into a store that has no v2 keys yet.
     package func copy(into target: any TableTarget) throws(CommandError) -> EtcdV2Outcome {
         switch self {
         case .none: .imported(keys: 0)
@@ -57,22 +57,21 @@ package enum EtcdV2Content {
     }
 }
 
-/// The tree of API v2 as a member's files have it.
+/// The API v2 tree of a member: a snapshot and the WAL entries after it.
 package struct EtcdV2Keys {
-    /// What an entry of the log does to the tree.
+    /// A WAL entry that affects the tree.
     enum Step {
         case request(EtcdV2Request)
-        /// That etcd notes in its own part of the tree.
+        /// A membership change, which etcd records in its internal subtree.
         case members(EtcdMemberChange)
     }
 
     private let snapshot: EtcdV2Snapshot
     private var steps: [(entry: UInt64, step: Step)]
-    /// When the log tells the time last before the first step, in nanoseconds since 1970; 0 if it does not.
+    /// The last timestamp in the WAL before the first step, in Unix nanoseconds; 0 if there is none.
     private var time: Int64 = 0
 
-    /// A transaction ends at so many nodes or steps, or bytes of what is written of them: it has to go into one entry
-    /// of a log, together with a last step that may be ten times as large as its value.
+    /// Limits per transaction: it must fit into one log entry even if its last step writes ten times its value's size.
     private static let stepsPerBatch = 4000
     private static let bytesPerBatch = 4 << 20
 
@@ -95,12 +94,11 @@ package struct EtcdV2Keys {
         }
     }
 
-    /// - Parameter steps: what the log has behind the snapshot.
+    /// - Parameter steps: the WAL entries after the snapshot.
     init(_ snapshot: EtcdV2Snapshot, steps: [(entry: UInt64, step: Step)] = []) {
         (self.snapshot, self.steps) = (snapshot, steps)
     }
 
-    /// Reads what lies beside a database.
     fileprivate init(
         beside database: EtcdStore, logFolder: String, disk: any Disk
     ) throws(CommandError) {
@@ -110,7 +108,7 @@ package struct EtcdV2Keys {
         try read(logFolder, after: index, disk)
     }
 
-    /// The newest snapshot that can be read, with the entry that it ends with.
+    /// The newest readable snapshot and the index of its last entry; an empty tree and 0 if there is none.
     private static func snapshot(
         in folder: String, _ disk: any Disk
     ) throws(CommandError) -> (EtcdV2Snapshot, UInt64) {
@@ -128,16 +126,16 @@ package struct EtcdV2Keys {
                 let state = try Frame(decoding: envelope.second.array)
                 return (try EtcdV2Snapshot(json: state.first.array), index)
             } catch {
-                // As etcd does, which leaves a damaged one aside.
+                // Like etcd, skip a corrupt snapshot.
                 continue
             }
         }
         return (EtcdV2Snapshot(), 0)
     }
 
-    // MARK: the log
+    // MARK: reading the WAL
 
-    /// Reads what the log has behind an entry, a file at a time.
+    /// Collects the steps after entry `index`, reading one WAL file at a time.
     private mutating func read(
         _ folder: String, after index: UInt64, _ disk: any Disk
     ) throws(CommandError) {
@@ -155,7 +153,7 @@ package struct EtcdV2Keys {
                 path: path, sequence: numbers.sequence, firstIndex: numbers.index,
                 bytes: try Self.content(of: path))
             for entry in try EtcdLog([file], after: 0).entries {
-                // An entry counts only once nothing takes its place any more.
+                // A later record overwrites the entries at the same and higher indexes.
                 while let last = steps.last, last.entry >= entry.index { steps.removeLast() }
                 guard entry.index <= expected else {
                     throw .refused("\(path): entry \(expected) is missing")
@@ -171,7 +169,7 @@ package struct EtcdV2Keys {
         }
     }
 
-    /// What an entry does to the tree; nil for nothing.
+    /// Decodes an entry; nil if it does not affect the tree.
     private static func step(_ entry: EtcdEntry) -> Step? {
         do {
             guard entry.type != EtcdEntry.memberChange else {
@@ -180,7 +178,7 @@ package struct EtcdV2Keys {
             return entry.data.isEmpty
                 ? nil : try EtcdLoggedRequest(entry.data).v2Request.map(Step.request)
         } catch {
-            // Requests of v3 are for the replay to judge.
+            // `EtcdReplay` reports invalid v3 requests.
             return nil
         }
     }
@@ -202,7 +200,7 @@ package struct EtcdV2Keys {
         return bytes
     }
 
-    /// Who belongs to the cluster, by etcd's own part of the tree.
+    /// The cluster membership according to etcd's internal subtree.
     func members() throws(JSONError) -> EtcdMembers {
         var members = try EtcdMembers(tree: snapshot.clusterNodes)
         for (_, step) in steps {
@@ -214,16 +212,16 @@ package struct EtcdV2Keys {
         return members
     }
 
-    // MARK: into the tables
+    // MARK: writing the tables
 
-    /// Writes them into a store that has none; returns how many keys there are in the end.
+    /// Writes the tree into a store that has no v2 keys yet; returns the final number of keys.
     func write(to target: any TableTarget) throws(CommandError) -> Int {
         let tables = try withStorageErrors(in: target.path) { () throws(StorageError) in
             try KeyReader(connection: target.openConnection()).tree
         }
         let tree = V2Tree(tables, removalsMax: Int(Int32.max))
         var batch = (steps: 0, bytes: 0)
-        /// - Parameter body: returns how many bytes it has written, about.
+        /// - Parameter body: returns the approximate number of bytes that it wrote.
         func write(_ body: () throws(StorageError) -> Int) throws(CommandError) {
             if batch.steps >= Self.stepsPerBatch || batch.bytes >= Self.bytesPerBatch {
                 try target.commit()
@@ -249,7 +247,7 @@ package struct EtcdV2Keys {
         for (_, step) in steps {
             switch step {
             case .members(let change):
-                // One that is removed goes from one list to another.
+                // A removal uses two v2 indexes: etcd deletes from `members` and adds to `removed_members`.
                 let count = change.kind == EtcdMemberChange.removal ? 2 : 1
                 for _ in 0..<count {
                     try write { () throws(StorageError) in
@@ -274,7 +272,7 @@ package struct EtcdV2Keys {
         }
     }
 
-    /// The next node of the snapshot, which was read before.
+    /// The next node of the snapshot; parsing cannot fail, because the snapshot was validated when it was loaded.
     private func next(_ nodes: inout EtcdV2Nodes?) throws(CommandError) -> TreeNode? {
         do throws(JSONError) {
             return try nodes?.next()
@@ -285,7 +283,7 @@ package struct EtcdV2Keys {
 }
 
 extension EtcdV2Request {
-    /// What time it is once this was written down.
+    /// The estimated time after this request, in Unix nanoseconds, given the previous estimate.
     fileprivate func time(after last: Int64) -> Int64 {
         if method == "SYNC" { return time }
         return last == 0 && expiration > 0 ? earliestTime : last
@@ -293,9 +291,9 @@ extension EtcdV2Request {
 }
 
 extension V2Tree {
-    /// Does what a request did on etcd, if that did not refuse it; returns how many bytes tell of it.
+    /// Applies a request as etcd did, unless etcd rejected it; returns the approximate number of bytes written.
     ///
-    /// - Parameter version: the release of that etcd, such as 3.5.0; empty if nobody knows.
+    /// - Parameter version: etcd's cluster version, such as 3.5.0; empty if unknown.
     fileprivate func apply(
         _ request: EtcdV2Request, at time: Int64, version: [UInt8]
     ) throws(StorageError) -> Int {

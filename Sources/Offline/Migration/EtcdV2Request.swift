@@ -1,15 +1,15 @@
-// EtcdV2Request.swift: a request of etcd's API v2 as its log has it, in the terms of the tree.
-// Belongs here: fields and their meaning. Never here: carrying it out (Member/V2), finding the log (EtcdV2Keys.swift).
-// Source: etcd 3.5: etcdserver.proto, Request; the first part of a path says whose tree it is in.
+// EtcdV2Request.swift: decodes an API v2 request from etcd's WAL into a command for the v2 tree.
+// Belongs here: fields and their meaning. Never here: executing it (Member/V2), finding the WAL (EtcdV2Keys.swift).
+// Source: etcd 3.5: etcdserver.proto, Request; the first path segment selects the subtree.
 
 internal import Etcd
 internal import Member
 
-/// A request of that API (etcdserverpb.Request), as far as it changes something.
+/// The fields of an API v2 request (etcdserverpb.Request) that matter for writes.
 ///
-/// Up to 3.5 a member logs its name in this form at each start, and a leader the cluster's version.
+/// Up to 3.5, etcd also uses such requests to log a member's name at each start, and the cluster version.
 struct EtcdV2Request: WireDecodable, Equatable {
-    /// Of which the low bytes but one are milliseconds: when the member that was asked started.
+    /// Bits 8 to 47 are the start time of the member that received the request, in Unix milliseconds.
     var id: UInt64 = 0
     var method = ""
     var path = Bytes()
@@ -17,22 +17,22 @@ struct EtcdV2Request: WireDecodable, Equatable {
     var isDirectory = false
     var previousValue = Bytes()
     var previousIndex: UInt64 = 0
-    /// Whether the key has to be there, or must not be; nil if either will do.
+    /// Whether the key must exist (true) or must not (false); nil for no condition.
     var previousExists: Bool?
     /// Nanoseconds since 1970; 0 for never.
     var expiration: Int64 = 0
     var isRecursive = false
-    /// Of the leader, when it had expired keys removed.
+    /// For SYNC, which removes expired keys: the leader's clock in Unix nanoseconds.
     var time: Int64 = 0
     var isRefresh = false
     private var hasPath = false
 
     static var empty: Self { Self() }
 
-    /// All that etcd ever logged.
+    /// All methods that etcd writes to its WAL.
     private static let methods: Set<String> = ["POST", "PUT", "DELETE", "QGET", "SYNC"]
 
-    /// What the data of an entry say, if they are such a request by themselves.
+    /// Decodes entry data as a bare v2 request; nil if it is not one.
     static func found(in data: [UInt8]) -> EtcdV2Request? {
         do throws(WireError) {
             let request = try Self(decoding: data)
@@ -64,12 +64,12 @@ struct EtcdV2Request: WireDecodable, Equatable {
         }
     }
 
-    /// What it asks of the tree.
+    /// The effect of a request on the v2 tree.
     enum Change: Equatable {
         case command(V2Command)
-        /// Of what etcd itself keeps there.
+        /// A write to etcd's internal subtree.
         case internalKey
-        /// It only reads.
+        /// A read.
         case none
     }
 
@@ -95,21 +95,22 @@ struct EtcdV2Request: WireDecodable, Equatable {
         return .command(command)
     }
 
-    /// When the member that was asked started, in nanoseconds since 1970: the last such moment before the key ends.
+    /// A lower bound on the time of the request, in Unix nanoseconds: the start time of the member that received it.
     ///
-    /// Nothing else in a request tells the time.
+    /// Writes have no timestamp. `id` has only the low 40 bits, so this picks the last matching time before
+    /// `expiration`.
     var earliestTime: Int64 {
         let milliseconds = expiration / 1_000_000
         let age = (milliseconds - Int64(id >> 8 & Self.clockMask)) & Int64(Self.clockMask)
         return max(0, milliseconds - age) * 1_000_000
     }
 
-    /// Five bytes.
+    /// The 40 timestamp bits of a request ID.
     private static let clockMask: UInt64 = 0xff_ffff_ffff
 }
 
 extension V2Path.Root {
-    /// The tree that lies under a name in etcd's root; nil for those that no client sees.
+    /// The subtree for a top-level name in etcd's v2 store; nil for internal subtrees.
     init?(etcd name: [UInt8]) {
         switch name {
         case [UInt8(ascii: "1")]: self = .keys

@@ -1,5 +1,5 @@
-// EtcdV2Snapshot.swift: the tree of etcd's API v2, as a member saves it: JSON.
-// Belongs here: its form, and rows made of it. Never here: finding the file (EtcdV2Keys.swift), changes (Member/V2).
+// EtcdV2Snapshot.swift: parses the JSON snapshot of etcd's API v2 tree.
+// Belongs here: converting JSON to rows. Never here: finding the file (EtcdV2Keys.swift), changes (Member/V2).
 // Source: etcd 3.5, v2store: {"Root": node, "CurrentIndex": number, …}; a node has CreatedIndex, ModifiedIndex,
 // ExpireTime, Value, and Children: nodes by name, null for a key.
 
@@ -7,16 +7,16 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// A saved tree that was read whole once.
+/// A snapshot of the v2 tree, validated by parsing it completely once.
 struct EtcdV2Snapshot {
-    /// Of its last change.
+    /// The v2 index of the tree's last change.
     private(set) var index: Int64 = 0
-    /// What etcd itself keeps there: who its members are.
+    /// etcd's internal subtree, which holds the membership and the cluster version.
     private(set) var clusterNodes: [TreeNode] = []
-    /// All nodes, each behind those that lie in it.
+    /// An iterator over all nodes, children before their parent; nil for an empty snapshot.
     private(set) var nodes: EtcdV2Nodes?
 
-    /// The release that all members had at least; empty if it does not say.
+    /// The cluster version, which is the lowest release among the members; empty if not recorded.
     var version: [UInt8] {
         let node = clusterNodes.first {
             $0.parent == EtcdV2Nodes.cluster && $0.name.elementsEqual("version".utf8)
@@ -24,7 +24,7 @@ struct EtcdV2Snapshot {
         return node?.value ?? []
     }
 
-    /// An empty one, as a new member has it.
+    /// The empty tree of a new member.
     init() {}
 
     init(json: [UInt8]) throws(JSONError) {
@@ -48,29 +48,27 @@ struct EtcdV2Snapshot {
     }
 }
 
-/// Reads one node after the other; what is open is kept as a list, not on the stack.
+/// Iterates over the nodes of a snapshot, with an explicit stack instead of recursion.
 struct EtcdV2Nodes {
-    /// A node whose end was not read yet.
+    /// A node whose closing brace has not been read yet.
     private struct Open {
         var node: TreeNode
-        /// Whether its children are being read.
         var isInChildren = false
         var isFirst = true
     }
 
     private(set) var reader: JSONReader
-    /// Which of the clients' trees the last node is in; nil for that of etcd itself.
+    /// The client-visible subtree of the last returned node; nil for etcd's internal subtree.
     private(set) var root: V2Path.Root?
-    /// The number of the directory that etcd's own tree lies in.
+    /// The directory number of the root of etcd's internal subtree.
     static let cluster: Int64 = 3
     private var open: [Open] = []
     private var hasBegun = false
     private var nextDirectory = V2Limits.firstDirectory
 
-    /// - Parameter reader: stands before etcd's root.
+    /// - Parameter reader: positioned just before the root node.
     fileprivate init(_ reader: JSONReader) { self.reader = reader }
 
-    /// The next node; nil at the end.
     mutating func next() throws(JSONError) -> TreeNode? {
         if !hasBegun {
             hasBegun = true
@@ -89,7 +87,7 @@ struct EtcdV2Nodes {
                 continue
             }
             guard hasMore else {
-                // The roots themselves are no rows.
+                // The root and its direct children are not stored as rows.
                 if open.count > 1 { return last.node }
                 continue
             }
@@ -139,7 +137,7 @@ struct EtcdV2Nodes {
         }
     }
 
-    /// The number of the directory whose children come next.
+    /// Assigns a number to the directory whose children are about to be read.
     private mutating func directoryNumber() -> Int64 {
         if open.count == 1 { return root?.rawValue ?? Self.cluster }
         defer { nextDirectory += 1 }
@@ -148,7 +146,7 @@ struct EtcdV2Nodes {
 }
 
 extension JSONReader {
-    /// Whether another member of an object follows; else its end is taken.
+    /// Whether the JSON object has another member; if not, consumes the closing brace.
     fileprivate mutating func hasMember(_ isFirst: inout Bool) throws(JSONError) -> Bool {
         if try take("}") { return false }
         if !isFirst { try expect(",") }
@@ -171,9 +169,9 @@ extension JSONReader {
     }
 }
 
-/// Times as Go writes them into JSON.
+/// Timestamps as Go writes them in JSON.
 enum RFC3339 {
-    /// Nanoseconds since 1970; nil for what is none, or lies before.
+    /// Parses a timestamp into Unix nanoseconds; nil if it is malformed or outside the years 1970 to 2261.
     static func nanoseconds(_ text: String) -> Int64? {
         let bytes = Array(text.utf8)
         func number(_ range: Range<Int>) -> Int64? {
@@ -184,7 +182,7 @@ enum RFC3339 {
             let hour = number(11..<13), let minute = number(14..<16), let second = number(17..<19),
             year >= 1970, year < 2262, (1...12).contains(month)
         else { return nil }
-        // Days by a calendar whose years begin in March, so that leap days come last.
+        // Count days with years that start in March, so that the leap day comes last.
         let marchMonth = month > 2 ? month - 3 : month + 9
         let marchYear = month > 2 ? year : year - 1
         let days = marchYear * 365 + marchYear / 4 - marchYear / 100 + marchYear / 400 + (marchMonth * 153 + 2) / 5 + day

@@ -30,10 +30,10 @@ package struct MigrationFiles: Sendable {
 
     private var statePath: String { directory.migrationPath }
 
-    /// Where a migration in layout 1 left etcd's files.
+    /// Where a migration that used directory layout 1 left etcd's files.
     var keptPath: String { "\(directory.root)/member.etcd" }
 
-    /// Whether a file name is that of a database which a migration made or is fetching.
+    /// Whether a file name belongs to a database image that a migration built or is fetching.
     static func isImage(_ name: String) -> Bool {
         name.hasPrefix(imagePrefix) && (name.hasSuffix(".db") || name.hasSuffix(".db.part"))
     }
@@ -42,9 +42,9 @@ package struct MigrationFiles: Sendable {
         "\(path)/\(Self.imagePrefix)\(image.digest.prefix(16)).db"
     }
 
-    // MARK: promises
+    // MARK: migration state
 
-    /// What was written down; nil if that is nothing.
+    /// Reads the persisted migration state; nil if there is none.
     package func state() throws(StorageError) -> MigrationState? {
         let text = try onDisk { () throws(DiskError) -> String? in
             guard try disk.exists(statePath) else { return nil }
@@ -58,19 +58,19 @@ package struct MigrationFiles: Sendable {
         return state
     }
 
-    /// Writes it down; durable when it returns.
+    /// Persists the state; it is durable on return.
     package func save(_ state: MigrationState) throws(StorageError) {
         try onDisk { () throws(DiskError) in try disk.replace(statePath, with: state.text) }
     }
 
-    // MARK: pages
+    // MARK: database images
 
-    /// Makes the pages of a new store out of what the member has.
+    /// Builds the database image of a new store from an etcd member's data.
     package func makeImage(of member: EtcdMember) throws(CommandError) -> MigrationImage {
         try makeImage { (builder) throws(CommandError) in try member.copy(into: builder) }
     }
 
-    /// The same of what a node of k8s-dqlite has.
+    /// Builds the database image of a new store from a k8s-dqlite node's data.
     package func makeImage(of node: K8sDqliteNode) throws(CommandError) -> MigrationImage {
         try makeImage { (builder) throws(CommandError) in try node.copy(into: builder) }
     }
@@ -80,8 +80,8 @@ package struct MigrationFiles: Sendable {
     ) throws(CommandError) -> MigrationImage {
         let builder = try StoreBuilder(in: directory)
         try copy(builder)
-        // etcd's ids repeat after a restore or a rollback. Without an incarnation until its first leader, the new store
-        // would follow a member that kept the old one.
+        // etcd's IDs repeat after a restore or a rollback. If the incarnation were left to the first leader to set, the
+        // new store could follow a member that still has a store from before.
         var generator = SystemRandomNumberGenerator()
         let incarnation = Int64(bitPattern: generator.next() | 1)
         try builder.write { (connection) throws(StorageError) in
@@ -110,7 +110,7 @@ package struct MigrationFiles: Sendable {
         }
     }
 
-    /// A part of the pages that this member holds; nil if it has no such.
+    /// Reads one chunk of a local image; nil if the image is missing or unreadable.
     package func chunk(of image: MigrationImage, at offset: UInt64) -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: MigrationChunkRequest.chunkBytes)
         do throws(DiskError) {
@@ -122,10 +122,10 @@ package struct MigrationFiles: Sendable {
         }
     }
 
-    /// Fetches pages in parts, goes on where an earlier attempt ended, and makes them durable.
+    /// Downloads an image in chunks, resuming an earlier attempt, and makes it durable.
     ///
-    /// - Parameter requestChunk: for the bytes from an offset on; nil if there is no answer.
-    /// - Returns: false if the other member stopped answering; what has come stays.
+    /// - Parameter requestChunk: fetches the bytes at an offset; nil if the other member does not respond.
+    /// - Returns: false if that member stopped responding (the partial file is kept) or the digest is wrong.
     package func fetch(
         _ image: MigrationImage, requestChunk: (_ offset: UInt64) -> [UInt8]?
     ) throws(CommandError) -> Bool {
@@ -153,7 +153,7 @@ package struct MigrationFiles: Sendable {
         let digestMatches = try describe(scratch) == image
         try withStorageErrors(in: path) { () throws(StorageError) in
             do throws(DiskError) {
-                // Wrong bytes on the way, or an attempt at other pages that was interrupted: the next one begins anew.
+                // A mismatch means corruption in transit or a stale partial file; the next attempt starts over.
                 if digestMatches {
                     try disk.rename(scratch, to: target)
                 } else {
@@ -167,9 +167,9 @@ package struct MigrationFiles: Sendable {
         return digestMatches
     }
 
-    // MARK: the end
+    // MARK: completing the migration
 
-    /// Makes a store of the pages, and the directory this member's.
+    /// Builds the store from an image and writes this member's identity.
     ///
     /// - Parameter termMin: this member's own term under etcd; Raft raises the other members to it.
     package func install(
@@ -185,7 +185,7 @@ package struct MigrationFiles: Sendable {
             StoredIdentity(identity, peers: members(in: database)), seed: seed, termMin: termMin)
     }
 
-    /// Who belongs to the cluster by pages that this member holds.
+    /// The cluster members that a local image lists.
     package func members(of image: MigrationImage) throws(CommandError) -> [MemberRow] {
         try members(in: MartletImage(try InputFile(imagePath(image))))
     }
@@ -196,7 +196,7 @@ package struct MigrationFiles: Sendable {
         }
     }
 
-    /// Makes the directory that of a member which fetches everything from others.
+    /// Sets up an empty store for a member that will fetch all data from its peers.
     package func join(_ identity: Identity, members: [MemberRow]) throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try directory.removeStore()
@@ -206,7 +206,7 @@ package struct MigrationFiles: Sendable {
 
     private var v2CheckedPath: String { "\(path)/member.v2" }
 
-    /// Whether etcd's files were put aside, and nobody has looked yet whether all keys of API v2 came along.
+    /// Whether etcd's files were set aside and have not yet been checked for unmigrated API v2 keys.
     func needsV2Check() throws(StorageError) -> Bool {
         try onDisk { () throws(DiskError) in
             guard try disk.exists("\(keptPath)/snap/db") else { return false }
@@ -214,12 +214,12 @@ package struct MigrationFiles: Sendable {
         }
     }
 
-    /// Notes that all of them are in the store.
+    /// Records that no API v2 keys are left to migrate.
     package func markV2Checked() throws(StorageError) {
         try onDisk { () throws(DiskError) in try disk.replace(v2CheckedPath, with: "") }
     }
 
-    /// Removes the pages that the store was made of.
+    /// Removes all database images, including partial downloads.
     package func dropImages() throws(StorageError) {
         try onDisk { () throws(DiskError) in
             for name in try disk.list(path) where Self.isImage(name) {

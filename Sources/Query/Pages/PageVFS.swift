@@ -5,7 +5,7 @@
 internal import CSQLite
 internal import Storage
 
-/// The memory that SQLite provides for an open file.
+/// The per-file state, stored in memory that SQLite allocates.
 private struct OpenFile {
     var base: sqlite3_file
     /// Nil while the connection is being opened; the file is empty until then.
@@ -21,7 +21,7 @@ private struct OpenFile {
             offset % PageLimits.pageBytes + output.count <= PageLimits.pageBytes
         else {
             output.initializeMemory(as: UInt8.self, repeating: 0)
-            // SQLITE_IOERR_SHORT_READ, an expression that the importer cannot see.
+            // SQLITE_IOERR_SHORT_READ is a macro expression, which Swift cannot import.
             return SQLITE_IOERR | 2 << 8
         }
         return pages.copy(at: offset, to: output) ? SQLITE_OK : SQLITE_IOERR
@@ -31,7 +31,7 @@ private struct OpenFile {
 enum PageVFS {
     private static let name = "martlet-query"
 
-    /// Opens a connection that reads these pages; Storage must have configured SQLite before.
+    /// Opens a connection that reads these pages; the Storage module must have configured SQLite first.
     static func connect(to pages: ReadAhead) throws(StorageError) -> Connection {
         precondition(registration == SQLITE_OK, "registering the VFS: result \(registration)")
         let connection = try Connection(path: "db", vfs: name, readOnly: true)
@@ -41,7 +41,7 @@ enum PageVFS {
         return connection
     }
 
-    /// Nothing that it allocates is freed, because SQLite keeps pointing to it.
+    /// Registers the VFS once; its allocations are never freed, because SQLite keeps pointers to them.
     private static let registration: Int32 = {
         let methods = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
         methods.initialize(to: fileMethods())

@@ -1,5 +1,5 @@
 // PinnedPages.swift: the member's side of a query's pages: one committed state, pinned in the page store.
-// Belongs here: pinning and copying pages. Never here: anything that a client sent.
+// Belongs here: pinning and copying pages. Never here: handling client input.
 // Source: sqlite.org/c3ref/c_fcntl_begin_atomic_write.html, SQLITE_FCNTL_FILE_POINTER.
 
 internal import CSQLite
@@ -32,7 +32,7 @@ final class PinnedPages: PageSource {
         (reader, self.file, pageCount) = (opened, file, state.pageCount)
     }
 
-    /// Whether the pin keeps more page versions in memory than allowed; any thread.
+    /// Whether the pin keeps more page versions in memory than allowed; callable from any thread.
     var isTooOld: Bool { reader.isTooOld(overlayBytesMax: pinnedBytesMax) }
 
     func read(from first: UInt32, count: Int) throws(QueryFailure) -> [UInt8] {

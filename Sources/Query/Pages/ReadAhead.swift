@@ -7,9 +7,9 @@ internal import Storage
 final class ReadAhead {
     /// The maximum number of pages in one fetch: 128 KiB, which fits into a socket's buffer.
     static let batchPagesMax = 32
-    /// Scans that are tracked at one time; a join has several.
+    /// The maximum number of sequential scans that are tracked at once; a join has several.
     private static let batchesMax = 8
-    /// A scan may skip this many pages, which belong to other tables.
+    /// A read still counts as sequential after skipping this many pages, which may belong to other tables.
     private static let gapPagesMax = 4
 
     private struct Batch {
@@ -18,7 +18,7 @@ final class ReadAhead {
     }
 
     private let source: any PageSource
-    /// The most recently used one is last.
+    /// Ordered from least to most recently used.
     private var batches: [Batch] = []
     /// Why a read failed; SQLite itself reports only an I/O error.
     private(set) var failure: QueryFailure?

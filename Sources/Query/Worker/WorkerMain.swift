@@ -4,7 +4,7 @@
 internal import Etcd
 internal import Storage
 
-/// What a worker does.
+/// The entry points of a query worker.
 package enum WorkerMain {
     /// Initializes SQLite, which reads the random seed and the time zone; afterwards no query needs a file.
     ///
@@ -19,7 +19,7 @@ package enum WorkerMain {
         }
     }
 
-    /// Executes the job that the member sends; false if the member did not get the outcome.
+    /// Executes the job that the member sends; returns false if no result could be delivered.
     package static func serve(_ member: any WorkerStream) -> Bool {
         guard let bytes = member.receive(.job) else { return false }
         let job: QueryJob

@@ -1,7 +1,7 @@
 // WorkerProtocol.swift: the frames between a member and the worker that executes one of its queries.
 // Belongs here: frame kinds, their size limits, the interface to a worker. Never here: processes (Server/QueryWorker).
 //
-//   member: job      worker: (read, answered by pages | part)* (done | refused | limitExceeded)
+//   member: job      worker: (read, member responds with pages | part)* (done | refused | limitExceeded)
 //
 // A frame is one byte for its kind, a 32-bit little-endian length, and the payload.
 
@@ -15,7 +15,7 @@ package protocol WorkerStream {
     func read(count: Int) -> [UInt8]?
 }
 
-/// An isolated place where one query runs, and the stream to it.
+/// An isolated worker that runs one query, and the stream to it.
 ///
 /// Only `kill` may be called concurrently with other methods.
 package protocol QueryWorker: WorkerStream, Sendable {
@@ -30,7 +30,7 @@ package protocol QueryWorker: WorkerStream, Sendable {
 
 /// One message in either direction.
 package struct WorkerFrame {
-    /// Changes whenever a frame does: a worker may be of a newer release if the program was replaced on disk.
+    /// Must change with the frame format: a worker may be of a newer release if the executable was replaced on disk.
     package static let protocolVersion = 1
 
     enum Kind: UInt8 {
@@ -59,7 +59,7 @@ package struct WorkerFrame {
     }
 
     static let headerBytes = 5
-    /// Holds the longest reason of the engine, with every byte escaped.
+    /// Large enough for the engine's longest error text with every byte escaped.
     static let reasonBytesMax = 8192
     /// Larger payloads are written separately from their header, which saves a copy.
     private static let joinedBytesMax = ReadAhead.batchPagesMax * PageLimits.pageBytes
@@ -71,7 +71,7 @@ package struct WorkerFrame {
         (self.kind, self.payload) = (kind, payload)
     }
 
-    /// False if the other side is gone.
+    /// Writes the frame; returns false if the other side is gone.
     func write(to stream: any WorkerStream) -> Bool {
         let header = [kind.rawValue] + Self.bytes(of: UInt32(payload.count))
         guard payload.count > Self.joinedBytesMax else { return stream.write(header + payload) }

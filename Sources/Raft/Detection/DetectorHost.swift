@@ -1,6 +1,6 @@
-// DetectorHost.swift: holds a node's failure detector and its latest answers.
-// Belongs here: asking it once after each event. Never here: a rule, or what the core does on a timeout.
-// Why: the core compares timeouts between steps, so they must be within bounds and must not change without an event.
+// DetectorHost.swift: holds a node's failure detector and caches its timeouts.
+// Belongs here: querying the detector after each event. Never here: detection rules, or handling timeouts.
+// Why: `RaftNode` compares timeouts between steps, so they must be within bounds and change only on an event.
 
 /// A failure detector behind sanitized, cached timeouts.
 struct DetectorHost: Sendable {

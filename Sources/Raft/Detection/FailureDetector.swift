@@ -1,5 +1,5 @@
-// FailureDetector.swift: the plug-in that decides when a leader is considered gone.
-// Belongs here: the protocol and what goes in and out. Never here: a rule, or what the core does on a timeout.
+// FailureDetector.swift: the plug-in that decides when a leader is considered failed.
+// Belongs here: the protocol, its events and its timeouts. Never here: detection rules, or handling timeouts.
 // Source: Docs.docc/Raft.md, "Failure detectors".
 
 /// Decides a node's timeouts from what the node observes.
@@ -8,40 +8,40 @@
 /// detector can make a cluster unavailable, but not inconsistent. Implement it as a value without clocks or global
 /// randomness, so that a node stays deterministic.
 public protocol FailureDetector: Sendable {
-    /// Takes in what the node has observed.
+    /// Updates the detector with an event.
     mutating func observe(_ event: DetectorEvent)
 
     /// The timeouts that apply until the next event; the node asks for each situation after every event.
     func timeouts(while situation: Timeouts.Situation) -> Timeouts
 }
 
-/// What a node tells its failure detector.
+/// An event that a node reports to its failure detector.
 public enum DetectorEvent: Equatable, Sendable {
-    /// Time has passed.
+    /// The given number of ticks have passed.
     case ticksPassed(Int)
     /// A follower got a heartbeat or entries from its leader, this long after the previous ones.
     case leaderHeard(afterTicks: Int)
-    /// A leader has heard from a quorum, this long after the previous time; it looks at every tick that is due.
+    /// A leader heard from a quorum `ticksAgo`, `afterTicks` after the previous contact; checked on each due tick.
     case quorumHeard(afterTicks: Int, ticksAgo: Int)
     /// A leader steps down after this long without ever having heard from a quorum.
     case quorumNeverHeard(ticks: Int)
     /// A round-trip time between a leader and a follower, from `RaftNode.noteRoundTrip`; nil if the probe was lost.
     case roundTrip(to: MemberID, ticks: Double?)
-    /// Another member leads, or none.
+    /// The node has a new leader, or no longer knows one.
     case leaderChanged
 }
 
-/// What a failure detector asks for, in ticks.
+/// The timeouts that a failure detector returns, in ticks.
 ///
-/// The node treats a value below 1 (for `jitter`, below 0) or above `ticksMax` as that bound.
+/// The node clamps each value to 1...`ticksMax` (`jitter` to 0...`ticksMax`).
 public struct Timeouts: Equatable, Sendable {
-    /// What a node knows about leadership when it asks.
+    /// The node's leadership state, which selects the timeouts.
     public enum Situation: Sendable {
-        /// It follows a leader.
+        /// The node follows a leader.
         case following
-        /// It knows no leader, and may be campaigning.
+        /// The node knows no leader, and may be campaigning.
         case leaderless
-        /// It leads.
+        /// The node is the leader.
         case leading
     }
 
@@ -50,11 +50,11 @@ public struct Timeouts: Equatable, Sendable {
 
     /// The time without a message after which a follower suspects its leader, and a leader its quorum; nil for never.
     ///
-    /// A follower probes its leader after half of it, and campaigns once a quorum shares its suspicion. A leader steps
-    /// down. It is ignored without `preVote` and `checkQuorum`.
+    /// A follower probes its leader after half this time, and campaigns once a quorum shares its suspicion. A leader
+    /// steps down. The value is ignored without `preVote` and `checkQuorum`.
     public var suspicion: Int?
 
-    /// The minimum time without a leader's message before a member campaigns, and supports others that do.
+    /// The minimum time without a message from the leader before a member campaigns or votes for another.
     ///
     /// With `checkQuorum`, a leader steps down if it hears from no quorum in a period of this length.
     public var election: Int
@@ -65,7 +65,7 @@ public struct Timeouts: Equatable, Sendable {
     /// The time from a leader's last heartbeat to its next.
     public var heartbeat: Int
 
-    /// Makes timeouts.
+    /// Creates timeouts from values in ticks.
     public init(suspicion: Int? = nil, election: Int, jitter: Int, heartbeat: Int) {
         self.suspicion = suspicion
         self.election = election
@@ -89,8 +89,8 @@ public struct Timeouts: Equatable, Sendable {
             jitter: bounded(jitter, from: 0), heartbeat: bounded(heartbeat))
     }
 
-    /// Every which heartbeat a member is to answer if nothing else depends on it.
+    /// The number of heartbeats per response that a leader requests from each follower, unless it needs more.
     ///
-    /// That is three times in an election timeout, or every other one if a leader has to notice a failure sooner.
+    /// That is three times per election timeout, or every second heartbeat if `suspicion` is set.
     var heartbeatsPerResponse: Int { suspicion == nil ? max(1, election / (3 * heartbeat)) : 2 }
 }

@@ -1,5 +1,5 @@
 // FastFailoverDetector.swift: Martlet's default failure detector.
-// Belongs here: its thresholds. Never here: probing the leader and polling the others (RaftNode+Suspicion.swift).
+// Belongs here: its thresholds. Never here: probing the leader and polling the voters (RaftNode+Suspicion.swift).
 // Source: Documentation/Failover.md, "How fast failover works".
 
 /// Suspects a leader early, and waits longer after heartbeat gaps that turned out to be harmless.
@@ -20,22 +20,22 @@ public struct FastFailoverDetector: FailureDetector {
         gaps = HeartbeatGapHistory(periodTicks: memoryTicks)
     }
 
-    /// Notes gaps that have ended, and forgets old ones.
+    /// Records completed heartbeat gaps and expires old ones.
     public mutating func observe(_ event: DetectorEvent) {
         switch event {
         case .ticksPassed(let ticks): gaps.advance(ticks: ticks)
         case .leaderHeard(let ticks): gaps.record(ticks, usual: ticks)
         case .quorumHeard(let ticks, let age): gaps.record(ticks, usual: age)
-        // If the latency is that high, the next leader needs more time.
+        // The round trip may exceed the timeout, so give the next leader more time.
         case .quorumNeverHeard(let ticks): gaps.record(ticks, usual: gaps.usual)
         case .roundTrip, .leaderChanged: break
         }
     }
 
-    /// The configured timeouts with a suspicion, or shorter ones while there is no leader to disturb.
+    /// The configured timeouts plus a suspicion timeout; the election timeout is shorter while there is no leader.
     public func timeouts(while situation: Timeouts.Situation) -> Timeouts {
         var timeouts = fixed
-        // An idle leader sends only heartbeats, so half an interval of the gap was to be expected.
+        // An idle leader sends only heartbeats, so on average it fails half an interval after its last message.
         timeouts.suspicion = threshold(adding: min(gaps.usual, fixed.heartbeat) / 2)
         if situation == .leaderless {
             timeouts.election = threshold(adding: 0)

@@ -1,5 +1,5 @@
 // FixedTimeoutDetector.swift: the failure detector of the Raft paper and of etcd.
-// Belongs here: that rule. Never here: what the core does on a timeout (RaftNode+Election.swift).
+// Belongs here: fixed timeouts. Never here: handling a timeout (RaftNode+Election.swift).
 
 /// Waits for a randomized election timeout, whatever it observes.
 public struct FixedTimeoutDetector: FailureDetector {

@@ -2,13 +2,12 @@
 // Belongs here: the longest gap and when it expires. Never here: the failure detector (FastFailoverDetector.swift).
 // Why: with packet loss or busy CPUs, missed heartbeats are weaker evidence of a failure.
 
-/// The longest silence of a leader, or of a quorum, that ended by itself.
+/// Tracks the longest recent gap in messages from a leader or a quorum that ended without an election.
 struct HeartbeatGapHistory: Sendable {
-    /// A gap is forgotten after one to two of these, in ticks.
+    /// A gap is forgotten after one to two periods of this length.
     private let periodTicks: Int
 
-    /// How long the others are silent between two messages at present, in ticks: hardly at all under load, and for a
-    /// heartbeat's time without any.
+    /// The current gap between messages, in ticks: near zero under load, one heartbeat interval when idle.
     private(set) var usual = 0
 
     private var current = 0
@@ -17,20 +16,18 @@ struct HeartbeatGapHistory: Sendable {
 
     init(periodTicks: Int) { self.periodTicks = periodTicks }
 
-    /// The longest silence that is remembered, in ticks.
+    /// The longest remembered gap, in ticks.
     var longest: Int { max(current, previous) }
 
-    /// Notes a silence that is over.
     mutating func record(_ ticks: Int, usual: Int) {
         self.usual = usual
         current = max(current, ticks)
     }
 
-    /// Lets time pass.
     mutating func advance(ticks: Int) {
         age += ticks
         guard age >= periodTicks else { return }
-        // Nobody sleeps for a whole period.
+        // Rotating once is enough: a single call never spans a whole period.
         (previous, current, age) = (current, 0, 0)
     }
 }

@@ -1,14 +1,14 @@
-// RaftNode+Suspicion.swift: a leader that nobody hears, or that hears nobody, is replaced before the election timeout.
-// Belongs here: who suspects whom, and what follows. Never here: for how long (FailureDetector.swift), votes.
-// Source: our own addition; the argument and the figures are in Documentation/Failover.md.
+// RaftNode+Suspicion.swift: replaces an unresponsive or isolated leader before the election timeout.
+// Belongs here: probes, suspicion polls, stepping down. Never here: the timeouts (FailureDetector.swift), votes.
+// Source: Martlet's own extension of Raft; the rationale and measurements are in Documentation/Failover.md.
 //
 //   follower: hears ──half the time──▶ asks its leader ──all of it──▶ suspects, and asks all voters
 //                ▲                         │                              │
 //                └──the leader is heard────┴──────────────────────────────┘ a quorum suspects it too ──▶ candidate
-//   leader: hears a quorum ──misses it for the whole time──▶ asks a follower to campaign, and resigns
+//   leader: hears a quorum ──no quorum for the whole timeout──▶ asks a follower to campaign, and steps down
 
 extension RaftNode {
-    /// What the failure detector asks for in this member's present state, within the bounds that the core needs.
+    /// The failure detector's clamped timeouts for this member's current state.
     var timeouts: Timeouts {
         switch state {
         case .leader: detector.leading
@@ -17,22 +17,22 @@ extension RaftNode {
         }
     }
 
-    /// Tells the failure detector a round-trip time that the caller has measured; the built-in detectors need none.
+    /// Reports a measured round-trip time to the failure detector; the built-in detectors do not use it.
     ///
     /// Like an input, it may change `ticksUntilDue`.
     ///
     /// - Parameters:
-    ///   - member: the other end; a follower heeds only its leader.
-    ///   - ticks: the time, with its fraction; nil if the probe was lost.
+    ///   - member: the peer that was probed; a follower ignores all peers but its leader.
+    ///   - ticks: the round-trip time in fractional ticks; nil if the probe was lost.
     public mutating func noteRoundTrip(to member: MemberID, ticks: Double?) {
         guard role == .leader || leader == member else { return }
         detector.observe(.roundTrip(to: member, ticks: ticks))
     }
 
-    /// Ticks without a message after which others are suspected to be gone; nil to leave that to the election timeout.
+    /// Ticks without a message before a leader or a quorum is suspected; nil if only the election timeout applies.
     private var suspicionTimeout: Int? { timeouts.suspicion }
 
-    /// Whether the leader that this member follows has been silent for so long that it may be gone.
+    /// Whether this follower has not heard from its leader for the suspicion timeout.
     var suspectsLeader: Bool {
         guard let timeout = suspicionTimeout, case .follower(.some) = state else {
             return false
@@ -40,7 +40,7 @@ extension RaftNode {
         return electionElapsed >= timeout
     }
 
-    /// Ticks without a message from a leader after which this member campaigns, whatever the others say.
+    /// Ticks without a message from a leader before this member campaigns, even if no quorum shares its suspicion.
     var electionTimeout: Int {
         let timeouts = timeouts
         let ticks =
@@ -51,10 +51,10 @@ extension RaftNode {
         return ticks
     }
 
-    /// How often a member that suspects its leader asks the others.
+    /// The interval at which a follower that suspects its leader polls the other voters.
     private static let suspicionPollTicks = 2
 
-    /// Ticks until this member asks its leader or the others; nil if it does not.
+    /// Ticks until this follower next probes its leader or polls the voters; nil if it does neither.
     var ticksUntilSuspicion: Int? {
         guard let timeout = suspicionTimeout, case .follower(.some) = state, mayCampaign
         else { return nil }
@@ -64,7 +64,7 @@ extension RaftNode {
         return Self.suspicionPollTicks - (electionElapsed - timeout) % Self.suspicionPollTicks
     }
 
-    /// Asks the leader whether it is there, and later the others whether they hear it.
+    /// Probes the leader after half the suspicion timeout, and polls the voters with pre-votes after all of it.
     mutating func tickSuspicion() {
         guard let timeout = suspicionTimeout, case .follower(let leader?) = state,
             mayCampaign
@@ -82,7 +82,7 @@ extension RaftNode {
         sendToVoters(.preVoteRequest(last: log.last), term: term.next, afterSave: false)
     }
 
-    /// Stands once a quorum suspects the leader; until then it is followed as before.
+    /// Campaigns once a quorum suspects the leader; until then this member remains its follower.
     mutating func receiveSuspicionVote(_ message: Message, granted: Bool) {
         guard granted, message.term == term.next, var ballot = suspicionPoll else { return }
         ballot.record(message.from, granted: true)
@@ -90,7 +90,7 @@ extension RaftNode {
         if quorum.result(of: ballot.vote) == .won { beginElection() }
     }
 
-    /// Answers a member that asks whether its leader is there.
+    /// Responds to a follower's probe with a heartbeat.
     mutating func respondToProbe(_ member: MemberID) {
         guard suspicionTimeout != nil, case .leader(let leader) = state,
             let position = leader.position(of: member)
@@ -98,13 +98,12 @@ extension RaftNode {
         sendHeartbeat(to: leader.peers[position], round: .zero)
     }
 
-    /// Apart from what changes peers, which are copied where a second value holds them.
+    /// A separate getter, so that no second reference to `peers` forces a copy when the caller mutates them.
     private var leaderTicks: Int {
         guard case .leader(let leader) = state else { return 0 }
         return leader.ticks
     }
 
-    /// Notes that a member was heard.
     mutating func recordContact(of member: MemberID) {
         let now = leaderTicks
         withPeer(member) { peer in
@@ -113,7 +112,7 @@ extension RaftNode {
         }
     }
 
-    /// Ticks until this leader has missed its quorum for too long; nil if it does not look at that.
+    /// Ticks until this leader steps down for lack of quorum contact; nil if the check does not apply.
     var ticksUntilStepDown: Int? {
         guard let timeout = suspicionTimeout, case .leader(let leader) = state, !isSoleVoter else {
             return nil
@@ -121,7 +120,7 @@ extension RaftNode {
         return max(0, lastQuorumContact + timeout - leader.ticks)
     }
 
-    /// Looks whether this leader still hears a quorum; false if it has to resign.
+    /// Reports new quorum contact to the failure detector; returns false if this leader must step down.
     mutating func checkQuorumContact() -> Bool {
         let contact = lastQuorumContact
         if case .leader(var leader) = state, contact > leader.lastContact {
@@ -145,14 +144,14 @@ extension RaftNode {
             }, ifNoVoters: 0)
     }
 
-    /// Gives leadership up: whoever hears this member, and is heard by others, may lead.
+    /// Steps down, and asks the most up-to-date voter to campaign in case it can still receive from this member.
     ///
-    /// A request to campaign may never leave: TCP sends hardly anything new while nothing is acknowledged. A connection
-    /// that is broken shows all the same.
+    /// TCP sends little new data while nothing is acknowledged, so the request may never leave. The caller therefore
+    /// also closes the connections to unresponsive members, which they do notice.
     mutating func stepDown() {
         guard case .leader(let leader) = state else { return }
         let contact = lastQuorumContact
-        // No answer ever came in its time: where ways are that long, each next leader has to be given more of it.
+        // No quorum responded during this term: if latency is the cause, the next leader needs a longer timeout.
         if contact == 0 { detector.observe(.quorumNeverHeard(ticks: leader.ticks)) }
         effects.unresponsive = leader.peers.filter { $0.lastContact <= contact }.map(\.member)
         var successor: Progress?

@@ -1,19 +1,19 @@
-// EntryRing.swift: a queue of entries that grows at one end and is dropped at the other.
+// EntryRing.swift: a growable ring buffer of entries.
 // Belongs here: slots. Never here: indexes of the log, terms, bounds (RaftLog.swift).
 // Invariant: slots outside the queue hold `vacant`, so a dropped payload is freed at once.
 
-/// A queue of entries in a ring of slots, with cheap access to each.
+/// A queue of entries with constant-time random access.
 struct EntryRing: Sendable {
     private static let vacant = Entry(id: .zero, kind: .noop, payload: [])
 
-    /// A power of two in number.
+    /// The slot count is always a power of two.
     private var slots: [Entry]
     private var head = 0
     private(set) var count = 0
 
     init() { slots = Array(repeating: EntryRing.vacant, count: 16) }
 
-    /// The entry `offset` places behind the oldest.
+    /// The entry at an offset from the oldest entry.
     subscript(offset: Int) -> Entry {
         precondition(offset >= 0 && offset < count, "offset \(offset) is not in 0..<\(count)")
         return slots[(head + offset) & (slots.count - 1)]

@@ -1,16 +1,16 @@
-// RaftLog.swift: the end of the log that the core holds in memory.
-// Belongs here: which entry is where. Never here: what is committed or saved (RaftNode), disk.
-// Source: Raft paper §5.3. Invariant: indexes follow base without a gap, terms never fall.
+// RaftLog.swift: the suffix of the log that `RaftNode` holds in memory.
+// Belongs here: looking up entries by index. Never here: commit and save tracking (RaftNode), disk I/O.
+// Source: Raft paper §5.3. Invariant: indexes follow `base` without gaps, and terms never decrease.
 
-/// The entries after `base`, which is the newest one no longer held.
+/// The in-memory entries, which follow `base`.
 struct RaftLog: Sendable {
-    /// The last entry dropped; its term is kept because appends to followers name it.
+    /// The last entry dropped from memory; appends to followers need its term for the consistency check.
     private(set) var base: EntryID
 
-    /// The last entry, `base` if none is held.
+    /// The last entry; `base` if the log is empty.
     private(set) var last: EntryID
 
-    /// The sum of `Entry.byteCount` of what is held.
+    /// The sum of `Entry.byteCount` over the entries in memory.
     private(set) var byteCount = 0
 
     private var ring = EntryRing()
@@ -20,7 +20,7 @@ struct RaftLog: Sendable {
         self.last = base
     }
 
-    /// The term at a place, nil if the log does not reach it or no longer holds it.
+    /// The term at an index; nil if the index is before `base` or after `last`.
     func term(at index: LogIndex) -> Term? {
         if index == last.index { return last.term }
         if index == base.index { return base.term }
@@ -28,14 +28,13 @@ struct RaftLog: Sendable {
         return ring[offset(of: index)].id.term
     }
 
-    /// The entry at a place that is held; traps otherwise.
+    /// The entry at an index; traps if the entry is not in memory.
     subscript(index: LogIndex) -> Entry {
         precondition(index > base.index, "entry \(index.rawValue) was dropped")
         precondition(index <= last.index, "entry \(index.rawValue) is past \(last.index.rawValue)")
         return ring[offset(of: index)]
     }
 
-    /// Adds the entry that follows the last.
     mutating func append(_ entry: Entry) {
         precondition(
             entry.id.index == last.index.next,
@@ -48,7 +47,7 @@ struct RaftLog: Sendable {
         byteCount += entry.byteCount
     }
 
-    /// Removes the entries after a place that is held; returns their bytes.
+    /// Removes the entries after `index`, which must not precede `base`; returns their size in bytes.
     mutating func truncate(after index: LogIndex) -> Int {
         precondition(index >= base.index, "cannot cut before \(base.index.rawValue)")
         let before = byteCount
@@ -60,7 +59,7 @@ struct RaftLog: Sendable {
         return before - byteCount
     }
 
-    /// Forgets the oldest entries, none after `index`, until at most `bytesMax` remain.
+    /// Drops the oldest entries, but none after `index`, until at most `bytesMax` bytes remain.
     mutating func drop(through index: LogIndex, toFit bytesMax: Int) {
         while byteCount > bytesMax, base.index < index, ring.count > 0 {
             let oldest = ring[0]
@@ -70,7 +69,7 @@ struct RaftLog: Sendable {
         }
     }
 
-    /// The entries from a place that is held, as many as fit, but one at least if there is one.
+    /// The entries from `start` that fit into `bytesMax`; at least one unless `start` is past the end.
     func entries(from start: LogIndex, bytesMax: Int) -> [Entry] {
         guard start <= last.index else { return [] }
         var end = start
@@ -83,7 +82,6 @@ struct RaftLog: Sendable {
         return entries(in: start..<end.next)
     }
 
-    /// The entries of a range that is held.
     func entries(in range: Range<LogIndex>) -> [Entry] {
         let count = range.upperBound.distance(from: range.lowerBound)
         var result: [Entry] = []
@@ -92,9 +90,9 @@ struct RaftLog: Sendable {
         return result
     }
 
-    /// The last place at or before `index` whose term is at most `term`, as far back as is held.
+    /// The last entry at or before `index` whose term is at most `term`; `base` if there is none in memory.
     ///
-    /// Nothing between it and `index` can match an entry of that term (§5.3, fast backtracking).
+    /// No later entry up to `index` can match an entry of that term (§5.3, fast backtracking).
     func lastEntryID(atOrBefore index: LogIndex, notAbove term: Term) -> EntryID {
         var candidate = min(index, last.index)
         while candidate > base.index {

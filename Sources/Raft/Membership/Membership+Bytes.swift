@@ -1,13 +1,13 @@
-// Membership+Bytes.swift: a configuration as bytes, alone and in the payload of its entry.
-// Belongs here: the layout. Never here: what may follow what (Membership+Change.swift).
+// Membership+Bytes.swift: the encoding of a configuration and of a membership entry's payload.
+// Belongs here: the layout. Never here: valid transitions (Membership+Change.swift).
 //
 //   configuration   offset 0   version, 1
 //                   then for voters, outgoing, learners, learnersNext in turn:
-//                   1 byte     how many
+//                   1 byte     member count
 //                   8 bytes    each, little-endian, ascending
 //   entry payload   4 bytes    length of the configuration, little-endian
 //                   then       the configuration
-//                   then       the caller's own bytes, which the core never looks at
+//                   then       the caller's opaque bytes
 
 extension Membership {
     private static let version: UInt8 = 1
@@ -30,7 +30,7 @@ extension Membership {
         return bytes
     }
 
-    /// Reads `encoded` back; nil unless the bytes are exactly a well-formed configuration.
+    /// Decodes `encoded`; nil unless the bytes are exactly one well-formed configuration.
     public init?(decoding bytes: [UInt8]) { self.init(decoding: bytes[...]) }
 
     private init?(decoding bytes: ArraySlice<UInt8>) {
@@ -70,9 +70,7 @@ extension Membership {
         return bytes + encodedMembership + rest
     }
 
-    /// Takes the payload of a membership entry apart; nil if it is not one.
-    ///
-    /// The caller's own bytes are those from `restStart` on.
+    /// Splits a membership entry's payload into its configuration and the offset of the caller's bytes; nil if invalid.
     public static func split(_ payload: [UInt8]) -> (membership: Membership, restStart: Int)? {
         guard payload.count >= lengthBytes else { return nil }
         var length = 0

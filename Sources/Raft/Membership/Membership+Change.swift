@@ -1,33 +1,32 @@
-// Membership+Change.swift: which configuration may follow which.
-// Belongs here: the rules of a single step. Never here: when a step may be taken
-// (RaftNode+Membership.swift).
+// Membership+Change.swift: the valid transitions between configurations.
+// Belongs here: the rules of a single step. Never here: when a step may be taken (RaftNode+Membership.swift).
 // Source: Raft paper §6 (joint consensus); thesis §4.1 (one server at a time).
 //
 //   simple ──at most one voter differs──▶ simple
 //   simple ──any other change──▶ joint ──left──▶ simple
 
 extension Membership {
-    /// Why a configuration can't be the next one.
+    /// Why a configuration is invalid, or cannot follow the current one.
     public enum Problem: Equatable, Sendable {
-        /// Nobody would decide.
+        /// The configuration has no voters.
         case noVoters
-        /// Over `membersMax` members.
+        /// The configuration has more than `membersMax` members.
         case tooManyMembers
         /// A list is not in ascending order, or names a member twice.
         case notAscending
-        /// A learner is a voter too, or a future learner is not one of the outgoing voters alone.
+        /// A learner is also a voter, or a member of `learnersNext` is in `voters` or missing from `outgoing`.
         case rolesOverlap
-        /// More than one voter differs: two majorities might not share a member. Go by a joint
-        /// configuration, as `next(toward:)` does.
+        /// More than one voter differs, so majorities might not overlap; use `next(toward:)` to get a joint
+        /// configuration.
         case tooManyVotersDiffer
-        /// The outgoing half of a joint configuration is not the voters in force.
+        /// The outgoing half of a joint configuration differs from the current voters.
         case outgoingNotInForce
     }
 
-    /// The next step on the way to a configuration that is not joint.
+    /// The next configuration on the path to a non-joint target.
     ///
-    /// That is the target itself if at most one voter differs, else the joint configuration that
-    /// leads to it. From a joint configuration the only step is out of it.
+    /// Returns the target if at most one voter differs, and otherwise the joint configuration that leads to it. From a
+    /// joint configuration, the next step is always `left`.
     public func next(toward target: Membership) -> Membership {
         if isJoint { return left }
         if votersDiffering(from: target) <= 1 { return target }
@@ -38,12 +37,12 @@ extension Membership {
         return joint
     }
 
-    /// The configuration that follows a joint one: the incoming voters alone.
+    /// The configuration after leaving the joint phase: only the incoming voters vote.
     public var left: Membership {
         Membership(voters: voters, learners: learners + learnersNext)
     }
 
-    /// What is wrong with the configuration in itself, if anything.
+    /// Why this configuration is invalid on its own; nil if it is valid.
     public var problem: Problem? {
         if voters.isEmpty { return .noVoters }
         for list in [voters, outgoing, learners, learnersNext]
@@ -55,7 +54,7 @@ extension Membership {
         return nil
     }
 
-    /// What forbids `next` to follow this configuration, which is not joint, in one step.
+    /// Why `next` cannot directly follow this non-joint configuration; nil if it can.
     func problem(withNext next: Membership) -> Problem? {
         if let problem = next.problem { return problem }
         if next.isJoint { return next.outgoing == voters ? nil : .outgoingNotInForce }

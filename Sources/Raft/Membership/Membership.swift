@@ -1,32 +1,28 @@
-// Membership.swift: who takes part in the agreement, and in which role.
-// Belongs here: the record and questions about it. Never here: which change may follow
-// (Membership+Change.swift), bytes (Membership+Bytes.swift), when it takes effect
-// (MembershipHistory.swift).
+// Membership.swift: the members of a Raft cluster and their roles.
+// Belongs here: the record and its queries. Never here: valid transitions (Membership+Change.swift), encoding
+// (Membership+Bytes.swift), when a configuration takes effect (MembershipHistory.swift).
 // Source: Raft paper §6; thesis §4.2.1 (learners), §4.3 (joint consensus).
 
-/// Who takes part in the agreement, and in which role.
+/// A Raft configuration: the members of a cluster and their roles.
 ///
-/// While `outgoing` is not empty the configuration is joint: every decision needs a majority of
-/// `voters` and one of `outgoing`.
+/// A joint configuration (non-empty `outgoing`) needs majorities of both `voters` and `outgoing`.
 public struct Membership: Equatable, Sendable {
-    /// The most members a configuration has, all roles together.
-    ///
-    /// More than any cluster that commits in reasonable time; it bounds what is read from a wire.
+    /// The maximum number of members in all roles; above any practical cluster size, it bounds untrusted input.
     public static let membersMax = 64
 
-    /// Who decides, in ascending order; the incoming half while joint.
+    /// The voters, in ascending order; in a joint configuration, the incoming half.
     public var voters: [MemberID]
 
     /// The voters before the change, in ascending order, while joint; empty otherwise.
     public var outgoing: [MemberID]
 
-    /// Who gets every entry without deciding, in ascending order; none of them in another list.
+    /// The non-voting members, in ascending order; none of them is in another list.
     public var learners: [MemberID]
 
     /// Members of `outgoing`, in ascending order, that become learners when the joint phase ends.
     public var learnersNext: [MemberID]
 
-    /// A configuration that is not joint; the lists are put in order, and doubles dropped.
+    /// Creates a non-joint configuration; the lists are sorted and deduplicated.
     public init(voters: [MemberID], learners: [MemberID] = []) {
         self.voters = Membership.ascending(voters)
         self.learners = Membership.ascending(learners)
@@ -34,18 +30,18 @@ public struct Membership: Equatable, Sendable {
         learnersNext = []
     }
 
-    /// Whether two majorities decide.
+    /// Whether this is a joint configuration, which needs two majorities.
     public var isJoint: Bool { !outgoing.isEmpty }
 
-    /// Everybody who takes part, in ascending order, each once.
+    /// All members, in ascending order and without duplicates.
     public var members: [MemberID] { Membership.ascending(voters + outgoing + learners) }
 
-    /// Whether a member has a say in decisions, in either half while joint.
+    /// Whether a member is a voter, in either half of a joint configuration.
     public func isVoter(_ member: MemberID) -> Bool {
         voters.contains(member) || outgoing.contains(member)
     }
 
-    /// Whether a member takes part in any role.
+    /// Whether a member is a voter or a learner.
     public func contains(_ member: MemberID) -> Bool {
         isVoter(member) || learners.contains(member)
     }

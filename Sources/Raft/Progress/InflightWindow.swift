@@ -1,8 +1,8 @@
-// InflightWindow.swift: what was sent to a member and not yet acknowledged.
+// InflightWindow.swift: the appends that were sent to a member and are not yet acknowledged.
 // Belongs here: the window. Never here: what to send (RaftNode+Replication.swift).
 // Source: thesis §10.2.1 (pipelining). Invariant: at most `appendsMax` records are held.
 
-/// The append messages under way to one member.
+/// The append messages in flight to one member.
 struct InflightWindow: Sendable {
     private struct Sent: Sendable {
         var through: LogIndex
@@ -19,10 +19,9 @@ struct InflightWindow: Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// Whether nothing more may be sent; one message always may, however large.
+    /// Whether a limit is reached; an empty window always accepts one message, however large.
     var isFull: Bool { sent.count >= appendsMax || byteCount >= bytesMax }
 
-    /// How many more bytes may be sent.
     var freeBytes: Int { max(0, bytesMax - byteCount) }
 
     mutating func add(through index: LogIndex, bytes: Int) {
@@ -31,7 +30,7 @@ struct InflightWindow: Sendable {
         byteCount += bytes
     }
 
-    /// Forgets the messages that an acknowledgement through `index` covers.
+    /// Removes the messages that an acknowledgment through `index` covers.
     mutating func acknowledge(through index: LogIndex) {
         var covered = 0
         while covered < sent.count, sent[covered].through <= index {

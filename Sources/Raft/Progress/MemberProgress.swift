@@ -1,21 +1,21 @@
-// MemberProgress.swift: what a leader tells its caller of one other member.
+// MemberProgress.swift: the public view of a member's replication progress.
 // Belongs here: the view. Never here: the state behind it (Progress.swift).
 
-/// What a leader knows of one other member.
+/// The replication progress of another member, as seen by the leader.
 public struct MemberProgress: Equatable, Sendable {
     /// How entries are sent to the member.
     public enum Mode: Equatable, Sendable {
-        /// One message at a time, to find where the logs part.
+        /// One append at a time, to find where the logs diverge.
         case probing
-        /// As many messages as the window allows.
+        /// Pipelined appends, as many as the in-flight window allows.
         case replicating
-        /// The caller is reading entries from its disk.
+        /// Paused while the node's caller loads the entries from disk.
         case loading
         /// The member has been told to fetch a snapshot.
         case snapshot
     }
 
-    /// The member's log equals the leader's through here, and is on its disk.
+    /// The last index through which the member's durable log is known to match the leader's.
     public var match: LogIndex
 
     /// The next entry to be sent.
@@ -24,10 +24,10 @@ public struct MemberProgress: Equatable, Sendable {
     /// How entries are sent.
     public var mode: Mode
 
-    /// Whether it was heard from within the last one or two election timeouts.
+    /// Whether the leader heard from the member within the last one to two election timeouts.
     public var isActive: Bool
 
-    /// Puts a view together.
+    /// Creates a progress value.
     public init(match: LogIndex, next: LogIndex, mode: Mode, isActive: Bool) {
         self.match = match
         self.next = next
@@ -37,7 +37,6 @@ public struct MemberProgress: Equatable, Sendable {
 }
 
 extension Progress {
-    /// The caller's view.
     var view: MemberProgress {
         let mode: MemberProgress.Mode =
             switch self.mode {

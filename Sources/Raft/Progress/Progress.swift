@@ -1,25 +1,23 @@
-// Progress.swift: what a leader knows of one other member.
-// Belongs here: the state of replication to it. Never here: messages (RaftNode+Replication.swift).
+// Progress.swift: the leader's replication state for one other member.
+// Belongs here: that state and its transitions. Never here: messages (RaftNode+Replication.swift).
 // Source: Raft paper figure 2 (nextIndex, matchIndex); states as in thesis §10.2.1 and §5.1.
 //
 //   probe ──more accepted──▶ replicate      any ──disconnected, rejected──▶ probe
-//   probe, replicate ──entries not held──▶ load ──loaded──▶ as before
+//   probe, replicate ──entries not in memory──▶ load ──loaded──▶ as before
 //   probe, replicate ──entries compacted──▶ snapshot ──accepted──▶ replicate
 
-/// What a leader knows of one other member.
 struct Progress: Sendable {
-    /// How entries are sent to the member.
     enum Mode: Equatable, Sendable {
-        /// One message at a time, to find where the logs part; nothing while one is unanswered.
+        /// One append at a time, to find where the logs diverge; paused while an append awaits its response.
         case probe(isPaused: Bool)
-        /// As many messages as the window allows.
+        /// Pipelined appends, as many as the in-flight window allows.
         case replicate
-        /// The caller is reading entries from its disk; nothing is sent.
+        /// Paused while the node's caller loads the entries from disk.
         ///
-        /// Afterwards a probe is one again, and other entries follow those under way: a member that lags by more than
-        /// memory holds would else get one message in each round trip.
+        /// The previous mode resumes afterward, with its window intact. Otherwise a member that lags behind the
+        /// in-memory log would get only one append per round trip.
         case load(isProbe: Bool)
-        /// The log has no longer what the member needs, and the member is told so.
+        /// The entries that the member needs are compacted, so the member is offered a snapshot.
         case snapshot
     }
 
@@ -27,35 +25,35 @@ struct Progress: Sendable {
 
     var mode = Mode.probe(isPaused: false)
 
-    /// The member's log equals ours through here, and is on its disk; falls when it was away, and else never in a term.
+    /// The last index known to match the member's durable log; within a term, only a disconnect lowers it.
     private(set) var match = LogIndex.zero
 
     /// The next entry to send; always after `match`.
     private(set) var next: LogIndex
 
-    /// The entry after which the member answers for all that was sent: the last one sent, or the one before a probe.
+    /// The `previous` entry for a stall probe: the last entry sent or, in probe mode, the one before the probe.
     private(set) var lastSent = EntryID.zero
 
     /// The commit index last sent.
     var sentCommit = LogIndex.zero
 
-    /// The newest round of heartbeats it answered.
+    /// The newest read round that the member acknowledged.
     var ackedRound = ReadRound.zero
 
-    /// Set when a whole heartbeat interval brought no acknowledgement.
+    /// Set when `match` did not advance during a whole heartbeat interval.
     private var isStalled = false
     private var matchAtHeartbeat = LogIndex.zero
 
-    /// When it was last heard from, in `LeaderState.ticks`.
+    /// When the leader last heard from the member, in `LeaderState.ticks`.
     var lastContact = 0
 
-    /// Whether it was heard from since the last check of the quorum.
+    /// Whether the leader heard from the member since the last quorum check.
     var isActive = false
 
-    /// Whether it was heard from between the last two checks.
+    /// Whether the leader heard from the member between the last two quorum checks.
     var wasActive = false
 
-    /// The entry that removed the member from the configuration; nil while it is in it.
+    /// The index of the entry that removed the member; nil while the member is in the configuration.
     var removalIndex: LogIndex?
 
     var window: InflightWindow
@@ -67,7 +65,6 @@ struct Progress: Sendable {
             appendsMax: limits.inflightAppendsMax, bytesMax: limits.inflightBytesMax)
     }
 
-    /// Whether an append may be sent now.
     var canSend: Bool {
         switch mode {
         case .probe(let isPaused): !isPaused
@@ -76,7 +73,7 @@ struct Progress: Sendable {
         }
     }
 
-    /// Notes an acknowledgement; false if it told nothing new.
+    /// Records an acknowledgment; returns whether `match` advanced.
     mutating func accept(match index: LogIndex) -> Bool {
         let didAdvance = index > match
         match = max(match, index)
@@ -85,7 +82,7 @@ struct Progress: Sendable {
         return didAdvance
     }
 
-    /// Notes that entries were sent, which uses up the window or the probe.
+    /// Records a sent append, which pauses a probe or takes space in the window.
     mutating func sent(_ entries: [Entry], after previous: EntryID) {
         switch mode {
         case .probe:
@@ -102,33 +99,32 @@ struct Progress: Sendable {
         }
     }
 
-    /// Goes back to finding out what the member has, starting with the entry `next`.
+    /// Returns to probe mode, starting with the entry at `index`.
     mutating func probe(from index: LogIndex) {
         next = max(index, match.next)
         mode = .probe(isPaused: false)
         window.removeAll()
     }
 
-    /// Has a member prove anew what it has: it was away, and may have lost the end of its log with a disk.
+    /// Forgets `match` after a disconnect, because the member may have lost the tail of its log in a disk failure.
     ///
-    /// Else it would reject what follows on entries that count as its own, and be told by heartbeats that others in
-    /// their place are committed.
+    /// With a stale `match`, the leader would ignore the member's rejections, and heartbeats would make the member
+    /// commit different entries at the lost indexes.
     mutating func resetMatch() {
-        // Its connections break one after the other: only the first time there is something to begin with.
+        // Each of the member's connections reports a disconnect; only the first report has a `match` to resume from.
         if match > .zero { next = match.next }
         match = .zero
         mode = .probe(isPaused: false)
         window.removeAll()
     }
 
-    /// Starts to send without waiting for answers.
     mutating func replicate() {
         next = match.next
         mode = .replicate
         window.removeAll()
     }
 
-    /// Whether a rejection of an append after `previous` is about the last one we sent.
+    /// Whether the rejection of an append after `previous` still applies, rather than being stale.
     func isCurrentRejection(previous: LogIndex) -> Bool {
         switch mode {
         case .replicate: previous > match
@@ -137,16 +133,16 @@ struct Progress: Sendable {
         }
     }
 
-    /// Suspects, once per heartbeat interval, that what was sent is lost if nothing was accepted.
+    /// Marks replication as stalled if `match` has not advanced; called once per heartbeat interval.
     mutating func detectStall() {
         isStalled = match == matchAtHeartbeat
         matchAtHeartbeat = match
     }
 
-    /// After which entry to send an append without any, if what was sent to a member that is alive may be lost.
+    /// Returns the `previous` entry for an empty append that detects lost appends; nil unless replication is stalled.
     ///
-    /// Connections keep the order, so it is answered behind what is merely slow; entries sent again would make a slow
-    /// way slower.
+    /// Connections are ordered, so the empty append is accepted if the earlier ones were only delayed. Resending the
+    /// entries instead would make a slow link slower.
     mutating func takeStallProbe() -> EntryID? {
         switch mode {
         case .probe(isPaused: false), .load, .snapshot: return nil

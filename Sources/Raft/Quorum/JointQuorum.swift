@@ -1,16 +1,15 @@
-// JointQuorum.swift: what the voters of a configuration have decided, two halves of them if joint.
-// Belongs here: putting two majorities together. Never here: counting (Majority.swift), who the
-// voters are (Membership/).
+// JointQuorum.swift: quorum decisions of a configuration, which may be joint.
+// Belongs here: combining two majorities. Never here: counting (Majority.swift), who the voters are (Membership/).
 // Source: Raft paper §6: agreement requires separate majorities of old and new configuration.
 
-/// The voters of a configuration, of which more than half decide: of both halves while joint.
+/// The voters of a configuration; in a joint configuration, a decision needs a majority of each half.
 package struct JointQuorum: Equatable, Sendable {
     private let incoming: Majority
 
-    /// Nil unless joint.
+    /// The voters of the old configuration; nil unless the configuration is joint.
     private let outgoing: Majority?
 
-    /// The voters of both halves, in order, each once.
+    /// The voters of both halves, sorted and without duplicates.
     package let voters: [MemberID]
 
     package init(_ membership: Membership) {
@@ -23,7 +22,7 @@ package struct JointQuorum: Equatable, Sendable {
 
     package func contains(_ member: MemberID) -> Bool { voters.contains(member) }
 
-    /// The greatest value that a majority of each half has reached.
+    /// The highest value that a majority of each half has reached.
     package func quorumValue<Value: Comparable>(
         reached: (MemberID) -> Value, ifNoVoters: Value
     ) -> Value {
@@ -32,12 +31,11 @@ package struct JointQuorum: Equatable, Sendable {
         return min(value, outgoing.quorumValue(reached: reached, ifNoVoters: ifNoVoters))
     }
 
-    /// Whether a majority of each half fulfils a condition.
     package func isMet(by condition: (MemberID) -> Bool) -> Bool {
         incoming.isMet(by: condition) && (outgoing?.isMet(by: condition) ?? true)
     }
 
-    /// What a vote has come to: both halves have to grant it, and either can refuse.
+    /// The result of a vote: won if both halves grant it, lost if either half rejects it.
     package func result(of vote: (MemberID) -> Bool?) -> Majority.VoteResult {
         let first = incoming.result(of: vote)
         guard let second = outgoing?.result(of: vote) else { return first }

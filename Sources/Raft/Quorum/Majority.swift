@@ -1,17 +1,16 @@
-// Majority.swift: what a majority of a fixed set of voters has stored, or said.
-// Belongs here: counting. Never here: who the voters are (Configuration.swift), what follows from it.
+// Majority.swift: majority decisions of a fixed set of voters.
+// Belongs here: counting. Never here: who the voters are (Membership/), acting on a result (RaftNode.swift).
 // Source: Raft paper §5.2, §5.3. Invariant: a result is backed by more than half of the voters.
 
-/// A fixed set of voters of which more than half decide.
+/// A fixed set of voters that decides by majority.
 package struct Majority: Equatable, Sendable {
-    /// What a vote has come to.
     package enum VoteResult: Equatable, Sendable {
         case won
         case lost
         case pending
     }
 
-    /// In order, each once.
+    /// Sorted and without duplicates.
     package let voters: [MemberID]
 
     package init(voters: [MemberID]) {
@@ -20,14 +19,14 @@ package struct Majority: Equatable, Sendable {
         self.voters = unique
     }
 
-    /// The fewest voters that are more than half; 1 for no voters at all, so that nobody decides.
+    /// The size of a majority; 1 if there are no voters, so that an empty set never decides.
     package var quorum: Int { voters.count / 2 + 1 }
 
     package func contains(_ member: MemberID) -> Bool { voters.contains(member) }
 
-    /// The greatest value that a majority has reached; `ifNoVoters` if there are no voters.
+    /// The highest value that a majority has reached; `ifNoVoters` if there are no voters.
     ///
-    /// Compares every pair: clusters have few voters, and this way nothing is allocated.
+    /// The quadratic search avoids an allocation, and clusters have few voters.
     package func quorumValue<Value: Comparable>(
         reached: (MemberID) -> Value, ifNoVoters: Value
     ) -> Value {
@@ -45,14 +44,13 @@ package struct Majority: Equatable, Sendable {
         return best
     }
 
-    /// Whether a majority fulfils a condition.
     package func isMet(by condition: (MemberID) -> Bool) -> Bool {
         var count = 0
         for voter in voters where condition(voter) { count += 1 }
         return count >= quorum
     }
 
-    /// What a vote has come to, given what each voter said, nil for nothing yet.
+    /// Tallies a vote; `vote` returns nil for a voter that has not responded yet.
     package func result(of vote: (MemberID) -> Bool?) -> VoteResult {
         var granted = 0
         var missing = 0

@@ -1,6 +1,5 @@
-// AuditLog.swift: the audit log of the process: where it goes, and what is said when it loses lines.
-// Belongs here: its bounds and its failures. Never here: what a line says (AuditRecord.swift), the buffer and
-// the thread (LineWriter.swift).
+// AuditLog.swift: the output of the audit log, and error reports when lines are lost.
+// Belongs here: limits and failures. Never here: line content (AuditRecord.swift), buffering (LineWriter.swift).
 
 internal import Machine
 internal import Member
@@ -9,15 +8,15 @@ internal import Storage
 
 /// The audit log of the process; any thread may write.
 final class AuditLog: Sendable {
-    /// Lines that wait, in bytes; at some 300 bytes a line these are 30,000.
+    /// The buffer limit: about 30,000 lines of 300 bytes.
     static let waitingBytesMax = 8 << 20
 
     private let writer: LineWriter
     private let failed: @Sendable (String) -> Void
 
-    /// Opens the output and starts the thread; the directory of a file is made if it is missing.
+    /// Opens the output and starts the writer thread; creates the file's directory if it is missing.
     ///
-    /// - Parameter failed: told, on any thread, why lines are lost; once until it works again.
+    /// - Parameter failed: called on any thread with the reason for lost lines, once per outage.
     init(
         _ output: LogOutput, rotation: Rotation, failed: @escaping @Sendable (String) -> Void
     ) throws(FileFailure) {
@@ -36,7 +35,7 @@ final class AuditLog: Sendable {
     private static func makeDirectory(of path: String) throws(FileFailure) {
         let (disk, directory) = (PosixDisk(), DataDirectory.parent(of: path))
         do throws(DiskError) {
-            // Asked first: on NFS making one that is there can fail for want of rights.
+            // Check first: on NFS, creating an existing directory can fail with a permission error.
             if try !disk.exists(directory) { try disk.createDirectory(directory) }
         } catch {
             throw FileFailure(description: "\(error)")
@@ -46,24 +45,23 @@ final class AuditLog: Sendable {
     /// Lines that did not reach the output since the start.
     var droppedLines: UInt64 { writer.droppedLines }
 
-    /// Hands over a line, which ends with a newline.
+    /// Queues a line, which must end with a newline.
     func write(_ line: [UInt8]) {
         writer.write(line)
     }
 
-    /// Writes down that the time of a lease was over.
     func leaseExpired(_ expiry: LeaseExpiry) {
         write(AuditRecord.expired(expiry, at: .now()))
     }
 
-    /// Opens the file anew, after it was moved away.
+    /// Reopens the file after external log rotation.
     func reopen() {
         writer.reopen { [failed] reason in
             failed("the audit log cannot be reopened; still writing to the old file: \(reason)")
         }
     }
 
-    /// Writes what waits, and takes no more; gives up on an output that needs longer.
+    /// Stops accepting lines and flushes the buffer, waiting at most `nanoseconds`.
     func stop(within nanoseconds: UInt64 = LogLimits.flushTimeoutNanoseconds) {
         writer.finish()
         let deadline = MonotonicClock.nanoseconds + nanoseconds

@@ -1,30 +1,29 @@
-// AuditRecord.swift: one call as one line of JSON: who, from where, what, at which cost, to which end.
-// Belongs here: the fields and their order, which are an interface: names are only ever added. Also the lines of what
-// nobody called for: leases that end, lines that are missing.
-// Never here: values, passwords, tokens: no field holds what a client stored or proved itself with.
+// AuditRecord.swift: one call as a line of JSON: caller, address, request, cost and outcome.
+// Belongs here: the fields and their order, a stable interface to which fields are only added; the lines for expired
+// leases and dropped lines. Never here: stored values, passwords or tokens.
 
 internal import Calls
 internal import Etcd
 internal import Member
 
-/// What the audit log says of a call, or of a watch on it.
+/// The audit record of a call, or of a watch created on a stream.
 struct AuditRecord {
-    /// `call` for a whole call, `watch` for a watch that was asked for on a stream.
+    /// `call` for a whole call, `watch` for a request to create a watch.
     var event: StaticString = "call"
     var rpc: String
     var remote: String
-    /// The user that the server knows the caller as; nil where it knows none.
+    /// The authenticated user; nil if there is none.
     var user: String?
     /// The common name of the client's verified certificate.
     var certificate: String?
-    /// What was asked for, as encoded fields.
+    /// The request's fields from `AuditSubject`, encoded as JSON.
     var subject: [UInt8] = []
     var requestBytes = 0
     var responseBytes = 0
-    /// From the request's arrival until its answer was decided; nil for an event within a call.
+    /// The time from the request's arrival until its outcome was known; nil for an event within a call.
     var microseconds: Int64?
     var code: GRPCCode?
-    /// That of the answer to a change: the change's own, if anything changed.
+    /// The revision in a write's response, which is the write's own revision if it changed anything.
     var revision: Int64?
     /// Whether all comparisons of a transaction held.
     var succeeded: Bool?
@@ -52,7 +51,7 @@ struct AuditRecord {
         return json.finish()
     }
 
-    /// The line of a lease whose time was over: nobody called, and its keys are gone.
+    /// The line for an expired lease, whose keys were deleted without a client call.
     static func expired(_ expiry: LeaseExpiry, at time: LogTimestamp) -> [UInt8] {
         var json = JSONLine()
         json.time("ts", time)
@@ -69,7 +68,7 @@ struct AuditRecord {
         return json.finish()
     }
 
-    /// The line in place of others that did not fit.
+    /// The line that stands in for `count` lines dropped from a full buffer.
     static func missing(_ count: UInt64) -> [UInt8] {
         var json = JSONLine()
         json.time("ts", .now())
@@ -79,7 +78,7 @@ struct AuditRecord {
     }
 }
 
-/// A JSON object on one line, field by field.
+/// Builds a single-line JSON object.
 struct JSONLine {
     private var bytes: [UInt8] = []
 
@@ -109,7 +108,7 @@ struct JSONLine {
         bytes.append(contentsOf: (value ? "true" : "false").utf8)
     }
 
-    /// Bytes as text where they are text, else as hexadecimal digits under NAME_hex; long ones are cut.
+    /// Adds bytes as text if they are valid UTF-8, otherwise as hex under `NAME_hex`; truncates at `keyBytesMax`.
     mutating func key(_ name: StaticString, _ key: Bytes) {
         let isTruncated = key.count > Self.keyBytesMax
         let shown = key.withUnsafeBytes { Array($0.prefix(Self.keyBytesMax)) }
@@ -127,14 +126,13 @@ struct JSONLine {
         if isTruncated { number("key_bytes", Int64(key.count)) }
     }
 
-    /// Fields that are encoded already.
     mutating func fields(_ encoded: [UInt8]) {
         guard !encoded.isEmpty else { return }
         if !bytes.isEmpty { bytes.append(UInt8(ascii: ",")) }
         bytes += encoded
     }
 
-    /// A list of objects, each given by its fields.
+    /// Adds an array of objects, each given as its encoded fields.
     mutating func list(_ name: StaticString, _ objects: [[UInt8]]) {
         begin(name)
         bytes.append(UInt8(ascii: "["))
@@ -147,10 +145,9 @@ struct JSONLine {
         bytes.append(UInt8(ascii: "]"))
     }
 
-    /// The fields alone, to stand in another object.
+    /// The fields without braces, for embedding in another object.
     var encodedFields: [UInt8] { bytes }
 
-    /// The whole line.
     consuming func finish() -> [UInt8] {
         [UInt8(ascii: "{")] + bytes + [UInt8(ascii: "}"), UInt8(ascii: "\n")]
     }

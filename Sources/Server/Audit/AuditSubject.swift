@@ -1,20 +1,20 @@
-// AuditSubject.swift: what a request is about: keys, leases, members, and never a value.
-// Belongs here: which fields of a request an audit log shows. Never here: when (CallObserver.swift).
+// AuditSubject.swift: the keys, leases and members that a request refers to; never its values.
+// Belongs here: which request fields are logged. Never here: when they are logged (CallObserver.swift).
 
 internal import Etcd
 
 /// The part of a request that an audit log shows.
 enum AuditSubject {
-    /// What is shown of a transaction, and of those nested in it.
+    /// How much has been logged for a transaction, including nested transactions.
     private struct OutputUsage {
         var operations = 0
         var bytes = 0
 
-        /// Whether no more are shown: a line ends below 32 KiB, for the last operation has two keys at most.
+        /// Whether to omit further operations; the last one adds at most two keys, so a line stays below 32 KiB.
         var isFull: Bool { operations >= 32 || bytes >= 16 << 10 }
     }
 
-    /// The fields of a request message, encoded; none for a message that cannot be decoded.
+    /// The logged fields of a request, as JSON; empty if the message cannot be decoded.
     static func fields(of method: Method, _ message: [UInt8]) -> [UInt8] {
         do throws(WireError) {
             return try encode(method, message)
@@ -84,7 +84,7 @@ enum AuditSubject {
             .userRevokeRole, .roleAdd, .roleGet, .roleDelete, .roleGrantPermission,
             .roleRevokePermission:
             try account(method, message, &json)
-        // Nothing in particular.
+        // These methods have no fields to log.
         case .report, .leaseLeases, .memberList, .status, .defragment, .hash, .snapshot, .downgrade,
             .authEnable, .authDisable, .authStatus, .userList, .roleList, .healthCheck,
             .healthWatch, .healthList:
@@ -93,7 +93,7 @@ enum AuditSubject {
         return json.encodedFields
     }
 
-    /// The first operations of a transaction, and the undo that it belongs to.
+    /// Adds the first operations of a transaction, and its label if `martlet undo` sent it.
     private static func transaction(_ message: [UInt8], _ json: inout JSONLine) throws(WireError) {
         let request = try TxnRequest(decoding: message)
         var usage = OutputUsage()
@@ -105,7 +105,7 @@ enum AuditSubject {
         if !undo.isEmpty { json.key("undo", undo) }
     }
 
-    /// Names that are waited for, and keys that stand for a place there.
+    /// Adds the names of locks and elections, and the keys that represent their owners.
     private static func coordination(
         _ method: Method, _ message: [UInt8], _ json: inout JSONLine
     ) throws(WireError) {
@@ -130,7 +130,7 @@ enum AuditSubject {
         }
     }
 
-    /// Names of users and roles, and the ranges that permissions are about.
+    /// Adds the names of users and roles, and the key ranges of permissions.
     private static func account(
         _ method: Method, _ message: [UInt8], _ json: inout JSONLine
     ) throws(WireError) {
@@ -190,7 +190,7 @@ enum AuditSubject {
         }
     }
 
-    /// All operations of a transaction, nested ones too.
+    /// Counts the operations of a transaction, including nested ones.
     private static func count(_ request: TxnRequest) -> Int {
         var sum = request.success.count + request.failure.count
         for list in [request.success, request.failure] {
@@ -215,7 +215,7 @@ enum AuditSubject {
         case .txn(let request):
             json.text("op", "txn")
             txn(request, &json, &usage)
-            // What is in it has been counted.
+            // The bytes of the nested operations are already counted.
             return json.encodedFields
         case .none: json.text("op", "none")
         }

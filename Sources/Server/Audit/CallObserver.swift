@@ -1,5 +1,5 @@
-// CallObserver.swift: looks at the calls of one event loop: the audit log, slow requests, failed logins.
-// Belongs here: what is said when. Never here: the lines (AuditRecord), the log itself (AuditLog).
+// CallObserver.swift: observes an event loop's calls for the audit log, slow requests and failed logins.
+// Belongs here: what is logged, and when. Never here: the line format (AuditRecord), the output (AuditLog).
 // Source: etcd's --warning-unary-request-duration, whose line "request stats" scripts look for.
 
 internal import Calls
@@ -9,19 +9,19 @@ internal import Machine
 internal import Member
 internal import Services
 
-/// What all loops' observers have in common.
+/// The settings shared by the observers of all event loops.
 struct ObserverSettings: Sendable {
     var audit: AuditLog?
     /// Unary calls that take longer are logged; 0 for none.
     var slowNanoseconds: Int64 = 0
     var logger: Logger
-    /// Logins with a wrong name or password.
+    /// Counts logins with a wrong name or password.
     var failedLogins: Counter
-    /// Names the flag that allows Status and MemberList without a login.
+    /// The warning that suggests `--martlet-anonymous-status` when Status or MemberList is refused without a login.
     var anonymousStatusWarning: RateLimitedWarning?
 }
 
-/// Watches the calls of one event loop; confined to it.
+/// Observes the calls of one event loop; confined to that loop.
 final class CallObserver {
     private let settings: ObserverSettings
     private let userName: (any ServiceCall) -> String?
@@ -29,7 +29,7 @@ final class CallObserver {
     private var loginRate = LineRate()
     private let responseNote = AuditResponseSlot()
 
-    /// - Parameter userName: who makes a call, as the server knows it now.
+    /// - Parameter userName: returns the user that a call's credentials currently map to.
     init(
         _ settings: ObserverSettings, userName: @escaping (any ServiceCall) -> String?
     ) {
@@ -37,15 +37,15 @@ final class CallObserver {
         self.userName = userName
     }
 
-    /// A message arrived; for unary methods it is kept until the call ends.
+    /// Handles a request message; for unary methods, keeps the message until the call finishes.
     func received(_ call: any ClientCall, _ method: Method, _ message: [UInt8]) {
         if settings.audit != nil {
-            // Now, for the call may change who has which token.
+            // Resolve the user now, because the call itself may invalidate its token.
             if call.user == nil { call.user = userName(call) }
             if method.respondsWithWriteRevision { call.work = .change(responseNote) }
         }
         guard method == .watch else {
-            // A stream's messages are not charged, so a keepalive that unknown fields make large is not kept.
+            // Stream messages are not charged to a memory account, so skip keepalives inflated by unknown fields.
             if method.kind != .bidi || settings.audit != nil && message.count <= 256 {
                 call.lastMessage = message
             }
@@ -53,7 +53,7 @@ final class CallObserver {
         }
         guard let audit = settings.audit else { return }
         let subject = AuditSubject.fields(of: method, message)
-        // Only a message that asks for a watch has one.
+        // Only a request that creates a watch has a subject.
         guard !subject.isEmpty else { return }
         var record = record(of: call, method)
         record.event = "watch"
@@ -62,7 +62,7 @@ final class CallObserver {
         audit.write(record.line(at: .now()))
     }
 
-    /// The call's end is decided.
+    /// Logs a call once its final status is known.
     func finished(_ call: any ClientCall, _ method: Method, _ code: GRPCCode, now: Int64) {
         let nanoseconds = max(0, now - call.startNanoseconds)
         if method == .status || method == .memberList,
@@ -90,7 +90,7 @@ final class CallObserver {
             record.error = call.finalStatus?.message ?? ""
             audit.write(record.line(at: .now()))
         }
-        // A report waits for unresponsive peers, which it names itself.
+        // Report calls are exempt: they wait for unresponsive peers, and their response already names those peers.
         if method.kind == .unary, method != .report, settings.slowNanoseconds > 0,
             nanoseconds > settings.slowNanoseconds
         {
@@ -103,13 +103,13 @@ final class CallObserver {
         call.lastMessage = []
     }
 
-    /// Something came of a request that is no call of a method: one of API v2.
+    /// Writes an audit record for an API v2 request, which has no gRPC method.
     func note(_ record: () -> AuditRecord) {
         guard let audit = settings.audit else { return }
         audit.write(record().line(at: .now()))
     }
 
-    /// A request of API v2 had a wrong name or password.
+    /// Reports an API v2 request with a wrong name or password.
     func loginFailed(name: String, from remoteAddress: String) {
         let request = AuthenticateRequest.with { $0.name = name }
         reportFailedLogin(
@@ -117,7 +117,7 @@ final class CallObserver {
             now: Int64(MonotonicClock.nanoseconds))
     }
 
-    /// Guesses at passwords must be seen where no audit log is kept.
+    /// Writes to the server log, so that password guessing is visible without an audit log.
     private func reportFailedLogin(
         _ message: [UInt8], from remoteAddress: String, _ status: RPCStatus?, now: Int64
     ) {
@@ -133,7 +133,7 @@ final class CallObserver {
         settings.logger.warning("a login failed", metadata: metadata)
     }
 
-    // Of a client's choice, so one line shows only so much of it.
+    // The client chooses the name, so its length in the log is limited.
     private static let nameBytesMax = 256
 
     private func record(of call: any ClientCall, _ method: Method) -> AuditRecord {
@@ -159,13 +159,13 @@ final class CallObserver {
 }
 
 extension RPCStatus {
-    /// Whether it says that name and password don't fit, or that the user has none.
+    /// Whether the status reports a wrong name or password, or a user without a password.
     fileprivate var isFailedLogin: Bool {
         self == EtcdError.authenticationFailed.status || self == EtcdError.noPasswordUser.status
     }
 }
 
-/// How many lines of a kind may be logged: under a storm the log must not become the load.
+/// A rate limit for one kind of log line, so that logging does not add to an overload.
 struct LineRate {
     private let linesMax: Int
     private let intervalNanoseconds: Int64
@@ -173,13 +173,12 @@ struct LineRate {
     private var count = 0
     private var suppressed = 0
 
-    /// - Parameter linesMax: so many lines in each interval, and no more.
     init(linesMax: Int = 10, intervalNanoseconds: Int64 = 1_000_000_000) {
         self.linesMax = linesMax
         self.intervalNanoseconds = intervalNanoseconds
     }
 
-    /// Nil if there were too many in this interval; else how many were left out before.
+    /// Returns how many lines were suppressed since the last one, or nil if this line must be suppressed too.
     mutating func admit(at nanoseconds: Int64) -> Int? {
         let current = nanoseconds / intervalNanoseconds
         if current != interval { (interval, count) = (current, 0) }
@@ -193,7 +192,7 @@ struct LineRate {
     }
 }
 
-/// Durations as etcd's log writes them.
+/// Formats durations as etcd's log does.
 enum DurationText {
     /// "1.234567s", "345.678ms" or "12.345µs".
     static func text(_ nanoseconds: Int64) -> String {

@@ -1,5 +1,5 @@
 // ArchiveLocation.swift: finds the archive in a directory or bucket that a command was given.
-// Belongs here: telling the two apart, and the folder below them. Never here: reading it (Offline/Archive).
+// Belongs here: choosing directory or bucket, and the archive's folder. Never here: reading it (Offline/Archive).
 
 internal import Etcd
 internal import Machine
@@ -7,12 +7,11 @@ internal import Member
 package import Offline
 internal import Settings
 
-/// Where archives are.
 package enum ArchiveLocation {
-    /// Below the backup directory, or the bucket's prefix.
+    /// The archive's folder, relative to the backup directory or the bucket prefix.
     static let folder = "archive/"
 
-    /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
+    /// Lists the archive at `text`, which names a backup directory, a bucket or the archive folder itself.
     @Sendable
     package static func open(_ text: String) throws(CommandError) -> ArchiveCatalog {
         let makeStore = try stores(at: text)
@@ -31,7 +30,7 @@ package enum ArchiveLocation {
         do throws(ArchiveError) {
             names = try store.list("", after: "", before: nil)
         } catch {
-            // A policy that was made for the archive alone may forbid it.
+            // The bucket's access policy may allow listing only the archive folder.
             Console.warn("martlet: cannot look for newer scheduled backups: \(error)")
             return []
         }
@@ -81,7 +80,7 @@ package enum ArchiveLocation {
 }
 
 extension BackupSettings {
-    /// The bucket of the flags, with the credentials of this process; nil if there is none.
+    /// The configured bucket, with credentials from the environment; nil if no bucket is configured.
     func openBucket(partBytes: Int) throws(NodeError) -> S3Bucket? {
         guard let bucket else { return nil }
         do throws(ConfigurationError) {
@@ -96,7 +95,7 @@ extension BackupSettings {
         }
     }
 
-    /// What commands are told to open; empty without continuous backup.
+    /// The archive location that the cluster reports to commands; empty without continuous backup.
     var archiveLocation: String {
         guard isContinuous else { return "" }
         return bucket.map { "\($0)" } ?? InputFile.absolute(directory)

@@ -6,7 +6,7 @@ internal import Machine
 internal import Member
 internal import Synchronization
 
-/// What is exported of the archive, also by members without the backup flags; any thread.
+/// The archive's metrics, which members without the backup flags export too; thread-safe.
 final class ArchiveMetrics: Sendable {
     let writtenBytes: Counter
     let failures: Counter
@@ -37,14 +37,14 @@ final class ArchiveMetrics: Sendable {
             "martlet_archive_conflict",
             "1 if another cluster or a copy has written to the archive, so that a restore needs --timeline."
         )
-        // Computed by the scrape, so that the lag grows while the thread waits for a dead disk.
+        // Computed at scrape time, so that the lag keeps growing while the archive thread is blocked on a hung disk.
         lag.bind { [weak self] in Double(self?.progress?.lagMilliseconds ?? 0) / 1000 }
         rpo.bind { [weak self] in Double(self?.progress?.rpoMilliseconds ?? 0) / 1000 }
         revision.bind { [weak self] in Double(self?.progress?.revision ?? 0) }
         conflict.bind { [weak self] in self?.progress?.hasConflict == true ? 1 : 0 }
     }
 
-    /// The state of the archive now; nil if the cluster has none.
+    /// The current state of the archive; nil if the cluster has none.
     var progress: ArchiveProgress? {
         monitor.withLock { monitor in
             let progress = monitor.progress(at: MonotonicClock.now)

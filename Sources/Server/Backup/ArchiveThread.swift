@@ -1,5 +1,5 @@
-// ArchiveThread.swift: the thread on which the continuous backup is written, or watched while another member writes.
-// Belongs here: clocks, turns, retries, log lines and metrics. Never here: what is written (Member/Archive).
+// ArchiveThread.swift: the thread that writes the continuous backup, or monitors it while another member writes.
+// Belongs here: clocks, polling, retries, log lines and metrics. Never here: what is written (Member/Archive).
 
 internal import Etcd
 internal import Logging
@@ -10,14 +10,14 @@ internal import Settings
 internal import Storage
 internal import Synchronization
 
-/// Runs an `Archiver` until stopped; nothing else ever waits for it, except the stop, and that only briefly.
+/// Runs an `Archiver` until stopped; only `stop` ever waits for the thread, and only briefly.
 final class ArchiveThread: @unchecked Sendable {
     // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader` and the other variables to the thread.
     /// Nil without the backup flags: the member then only reports whether another one writes the archive.
     private let archiver: Archiver?
     private let pollMilliseconds: UInt64
     private let reader: LoopStore
-    /// The cluster's record, and the hash of the database in which it was read.
+    /// The cluster's cached archive record, with the database hash at which it was read.
     private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
     private var lastRegistration: (body: ArchiveRequest, retryAt: Tick)?
     private var clockWatch = ClockMonitor()
@@ -29,16 +29,16 @@ final class ArchiveThread: @unchecked Sendable {
     private let logger: Logger
     private let isDesignatedWriter: @Sendable () -> Bool
     private let holdLog: (UInt64?) -> Void
-    /// Ends the pauses; the last changes are written after it.
+    /// Interrupts the pauses between polls; the thread then writes the last changes.
     private let stopping = StopSignal()
-    /// Ends the requests.
+    /// Cancels requests to the archive that are in flight.
     private let aborting: StopSignal
     private let ended = StopSignal()
     private var thread: SystemThread?
 
     private static let retryMillisecondsMin: UInt64 = 250
     private static let retryMillisecondsMax: UInt64 = 8000
-    /// The WAL that is kept for an archive that lags, unless `--martlet-log-retention-bytes` is more.
+    /// How much WAL is retained for a lagging archive, unless `--martlet-log-retention-bytes` is larger.
     private static let logHoldBytesMin = 256 << 20
 
     init(
@@ -92,7 +92,7 @@ final class ArchiveThread: @unchecked Sendable {
                     ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
             }
         }
-        // With scheduled backups, `BackupUploader` logs them.
+        // With scheduled backups, `makeUploader` logs these warnings.
         for warning in bucket.warnings where backup.directory.isEmpty {
             logger.warning("\(warning)")
         }
@@ -107,7 +107,7 @@ final class ArchiveThread: @unchecked Sendable {
         }
     }
 
-    /// Writes the last changes, and ends the thread; one whose disk or bucket does not respond is left alone.
+    /// Writes the last changes and stops the thread; abandons the thread if its disk or bucket is unresponsive.
     func stop() {
         stopping.trigger()
         guard let thread = thread.take() else { return }
@@ -139,13 +139,14 @@ final class ArchiveThread: @unchecked Sendable {
 
     private func run(_ archiver: Archiver) {
         var (pause, failures, wasWriter): (UInt64, UInt64, Bool) = (0, 0, false)
-        // Until a member knows its leader, it may turn out to be it.
+        // The WAL is retained during the first idle polls, because this member may yet become the writer.
         var idlePolls = 0
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
             pause = pollMilliseconds
             checkClockIfDue()
             guard isDesignatedWriter() else {
-                // What it has buffered is committed, and its successor may be stopped next.
+                // Flush the buffered changes: they are committed, and the next writer may be stopped before it writes
+                // them.
                 if wasWriter { _ = step(archiver, isLast: true, failures: &failures) }
                 idlePolls += 1
                 if wasWriter || idlePolls > Self.holdIdlePollsMax { holdLog(nil) }
@@ -154,7 +155,7 @@ final class ArchiveThread: @unchecked Sendable {
                 noteIdle(record: nil)
                 continue
             }
-            // Before the step, which may wait for a dead disk.
+            // Update the monitor first, because the step may block on a hung disk.
             if !wasWriter { noteWriting(archiver) }
             wasWriter = true
             guard let hasMore = step(archiver, isLast: false, failures: &failures) else {
@@ -165,7 +166,7 @@ final class ArchiveThread: @unchecked Sendable {
             register(archiver)
             if hasMore { pause = 0 }
         }
-        // Its turn may have begun since the last poll.
+        // This member may have become the writer since the last poll.
         if !wasWriter, isDesignatedWriter() { _ = step(archiver, isLast: false, failures: &failures) }
         while !aborting.isTriggered, step(archiver, isLast: true, failures: &failures) == true {}
         guard !aborting.isTriggered else { return }
@@ -189,7 +190,7 @@ final class ArchiveThread: @unchecked Sendable {
             now: MonotonicClock.now, clocks: clocks.read(), status: inbox.status)
     }
 
-    /// The last one that could be read: corruption is for the replica to report.
+    /// Reads the archive record, or returns the cached one on failure; the replica reports any corruption.
     private func readRecord() -> ArchiveRecord {
         let hash = inbox.status.databaseHash
         guard hash != record.hash, inbox.status.incarnation != 0 else { return record.value }
@@ -205,19 +206,19 @@ final class ArchiveThread: @unchecked Sendable {
         return record.value
     }
 
-    /// Has the cluster record this member's place and chain, until it has.
+    /// Proposes this member's archive location and chain, periodically, until the cluster has recorded them.
     private func register(_ archiver: Archiver) {
         let (now, leader) = (MonotonicClock.now, inbox.status.leader)
         guard let body = archiver.registration(replacing: readRecord()),
             body != lastRegistration?.body || now >= lastRegistration?.retryAt ?? now,
-            // An older leader would refuse the request with a log entry each time.
+            // A leader of an older release would refuse the request, at the cost of a log entry each time.
             metrics.monitor.withLock({ $0.hasReports(from: leader, now: now) })
         else { return }
         lastRegistration = (body, now.advanced(milliseconds: ArchiveMonitor.reportMilliseconds))
         submit(body)
     }
 
-    /// A leader judges its clock with each batch, so an idle one needs a request for that.
+    /// Submits a request that makes an idle leader check its clock, which it otherwise does with each batch.
     private func checkClockIfDue() {
         guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
         let isDue = clockWatch.isCheckDue(clocks.read(), term: inbox.status.term) { [reader] in
@@ -254,7 +255,7 @@ final class ArchiveThread: @unchecked Sendable {
         metrics.monitor.withLock { $0.noteWriting(progress, completeAt: completeAt) }
     }
 
-    /// Whether there is more to do at once; nil after a failure.
+    /// Runs one archiver step; returns whether more work is ready, or nil after a failure.
     private func step(_ archiver: Archiver, isLast: Bool, failures: inout UInt64) -> Bool? {
         defer {
             holdLog(archiver.firstNeededIndex)
@@ -270,7 +271,7 @@ final class ArchiveThread: @unchecked Sendable {
         } catch {
             guard error != .stopped else { return nil }
             metrics.failures.increment()
-            // About once a minute while it lasts.
+            // Logs about once a minute while the failures continue.
             if failures % 8 == 0 {
                 logger.error(
                     "failed to write the archive; will retry",

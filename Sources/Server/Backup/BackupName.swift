@@ -1,19 +1,18 @@
-// BackupName.swift: the names of backups, from which their age and cluster can be read.
-// Belongs here: making and reading a name. Never here: files.
+// BackupName.swift: backup file names, which encode the cluster and the creation time.
+// Belongs here: formatting and parsing a name. Never here: file access.
 //
-//   martlet-cdf818194e3a8c32-20260102T030405Z-1234-5f3a9c01b2d4e6f7.db     cluster, time in UTC, revision, beginning
+//   martlet-cdf818194e3a8c32-20260102T030405Z-1234-5f3a9c01b2d4e6f7.db    cluster, UTC time, revision, incarnation
 
 internal import Etcd
 internal import Glibc
 
-/// The name of one backup.
 struct BackupName: Equatable, Comparable {
     let clusterID: UInt64
-    /// "20260102T030405Z": sorts by time.
+    /// The creation time, such as "20260102T030405Z", which sorts chronologically.
     let time: String
     let revision: Int64
-    /// What tells the cluster from others that the same flags began (`MetaTable.Name.incarnation`); 0 where nobody
-    /// drew it yet, and in the names of older releases, which end with the revision.
+    /// Distinguishes clusters that were bootstrapped with the same flags (`MetaTable.Name.incarnation`); 0 if it is not
+    /// assigned yet, and in names from older releases, which end with the revision.
     let incarnation: UInt64
 
     private static let prefix = "martlet-"
@@ -29,7 +28,7 @@ struct BackupName: Equatable, Comparable {
         time = timestamp.compact
     }
 
-    /// Reads a file's name; nil for any other file.
+    /// Parses a file name; nil if the file is not a backup.
     init?(_ text: String) {
         guard text.hasPrefix(Self.prefix), text.hasSuffix(Self.suffix) else { return nil }
         let parts = text.dropFirst(Self.prefix.count).dropLast(Self.suffix.count)
@@ -44,7 +43,7 @@ struct BackupName: Equatable, Comparable {
         time = String(parts[1])
         self.revision = revision
         self.incarnation = incarnation
-        // Files are removed by what `text` says.
+        // The name must round-trip, because old backups are removed by `text`.
         guard self.text == text else { return nil }
     }
 
@@ -53,9 +52,9 @@ struct BackupName: Equatable, Comparable {
         return "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
     }
 
-    /// Whether the cluster that made `newer` made this one too, and not another one that the same flags began.
+    /// Whether this backup and `newer` come from the same incarnation of the same cluster.
     ///
-    /// Names of older releases do not tell: one with a higher revision has what the newer backup lacks.
+    /// A name without an incarnation counts as foreign if its revision is higher: it has data that `newer` lacks.
     func isOfSameCluster(as newer: BackupName) -> Bool {
         guard clusterID == newer.clusterID else { return false }
         return incarnation == 0 ? revision <= newer.revision : incarnation == newer.incarnation
@@ -67,7 +66,7 @@ struct BackupName: Equatable, Comparable {
 }
 
 extension BackupName {
-    /// When it was made; nil if the name holds no time.
+    /// The creation time; nil if the name has no valid timestamp.
     var millisecondsSince1970: Int64? {
         let digits = time.utf8.filter { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
         guard digits.count == 14 else { return nil }

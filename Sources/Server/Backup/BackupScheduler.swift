@@ -1,6 +1,6 @@
 // BackupScheduler.swift: the thread that makes backups when they are due.
-// Belongs here: when, by whom, what is said of it. Never here: the copy (BackupWriter).
-// It decides nothing that others rely on, so it may look at the wall clock: for the age of files, and for nothing else.
+// Belongs here: when and on which member backups run, logs and metrics. Never here: writing the file (BackupWriter).
+// The wall clock is used only for the age of files, which is safe because no other component relies on the result.
 
 internal import Glibc
 internal import Logging
@@ -12,11 +12,11 @@ internal import Synchronization
 
 /// Makes backups on a thread of its own until stopped.
 ///
-/// That thread may wait for good: for the disk of a network whose server is gone. So others take the pages back that
-/// it needs (`abortIfTooSlow`), and end without it (`stop`).
+/// The thread can block forever, for example on a network file system whose server is down. Other threads can therefore
+/// release its pinned pages (`abortIfTooSlow`) and shut down without it (`stop`).
 final class BackupScheduler: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter` and `pendingUpload` to the thread; `monitor`
-    // guards what says so.
+    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter` and `pendingUpload` to the thread;
+    // `monitor` guards the properties marked "Monitor".
     private let settings: BackupSettings
     private let writer: BackupWriter
     private let metrics: BackupMetrics
@@ -25,38 +25,38 @@ final class BackupScheduler: @unchecked Sendable {
     private let uploader: BackupUploader?
     private let stopping = StopSignal()
     private var thread: SystemThread?
-    /// When the next one is due, on the monotonic clock: the other one may be set.
+    /// When the next backup is due, on the monotonic clock, because the wall clock can jump.
     private(set) var due: UInt64 = 0
     private var wasWriter = false
-    /// The newest backup that was here: whoever makes the next one sees to its copy.
+    /// The newest backup found in the directory, to be uploaded once this member is the designated writer.
     private var pendingUpload: BackupName?
-    /// Given when the thread has ended.
+    /// Triggered when the thread exits.
     private let ended = StopSignal()
     private let monitor = Monitor()
-    /// Monitor: has pinned a state for the backup under way; nil once that is copied.
+    /// Monitor: the reader that pins the state for the running backup; nil once that state is copied.
     private weak var reader: SnapshotReader?
-    /// Monitor: when it last read some of it, on the monotonic clock.
+    /// Monitor: when `reader` last made progress, on the monotonic clock.
     private var lastProgress: UInt64 = 0
-    /// Monitor: `abortIfTooSlow` has given the backup under way up, and said so.
+    /// Monitor: whether `abortIfTooSlow` has aborted the running backup and reported the failure.
     private var isAborted = false
 
-    /// Directories that threads of this process write to.
+    /// The directories that scheduler threads of this process write to.
     ///
-    /// A node that starts anew with a snapshot may find the thread of the one before it waiting for that disk still.
+    /// After a node restarts in-process with a snapshot, the previous thread may still be blocked on the disk.
     private static let directoriesInUse = Mutex<Set<String>>([])
-    /// How long the end of the thread is waited for.
+    /// How long `stop` waits for the thread to exit.
     static let stopTimeoutNanoseconds: UInt64 = 3_000_000_000
-    /// A backup whose disk has taken nothing for so long is stuck.
+    /// A backup that has made no progress for this long counts as stuck.
     private static let stuckNanoseconds: UInt64 = 30_000_000_000
     private static let pollNanoseconds: UInt64 = 1_000_000_000
-    /// After a failure the next attempt comes no later than this.
+    /// The maximum delay before a failed backup is retried.
     private static let retryNanoseconds: UInt64 = 60_000_000_000
 
     /// - Parameters:
-    ///   - dataDirectory: where the store is.
-    ///   - disk: for the backups.
-    ///   - uploader: what copies them elsewhere; nil for nobody.
-    ///   - isDesignatedWriter: whether this member is the one to make the next backup.
+    ///   - dataDirectory: the member's data directory, which may share free space with the backups.
+    ///   - disk: the disk for the backups.
+    ///   - uploader: uploads the backups to a bucket; nil for no upload.
+    ///   - isDesignatedWriter: whether this member should make the next backup.
     init(
         settings: BackupSettings, identity: Identity, pages: PageStore, dataDirectory: String,
         disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
@@ -75,7 +75,7 @@ final class BackupScheduler: @unchecked Sendable {
 
     func start() {
         uploader?.start()
-        // Of the usual priority: the store waits for locks that it takes for each page.
+        // Normal priority, because the store waits for locks that this thread takes for each page.
         thread = SystemThread { [self] in
             if claimDirectory() {
                 run()
@@ -85,7 +85,7 @@ final class BackupScheduler: @unchecked Sendable {
         }
     }
 
-    /// Waits until no other thread writes there; false if this one has to end before.
+    /// Waits until no other thread uses the backup directory; returns false if the scheduler is stopped first.
     private func claimDirectory() -> Bool {
         while !Self.directoriesInUse.withLock({ $0.insert(settings.directory).inserted }) {
             let next = MonotonicClock.nanoseconds + Self.pollNanoseconds
@@ -94,10 +94,10 @@ final class BackupScheduler: @unchecked Sendable {
         return true
     }
 
-    /// Ends the thread; a backup under way is given up.
+    /// Stops the thread, and aborts a running backup.
     ///
-    /// A thread whose disk does not answer in time is left alone. It ends once the disk does; until then the page store
-    /// stays in memory, and no other scheduler of this process touches the directory.
+    /// A thread that is blocked on its disk is abandoned, and exits once the disk responds. Until then it keeps the
+    /// page store in memory, and no other scheduler of this process uses the directory.
     func stop(within nanoseconds: UInt64 = BackupScheduler.stopTimeoutNanoseconds) {
         stopping.trigger()
         defer { uploader?.stop() }
@@ -111,13 +111,12 @@ final class BackupScheduler: @unchecked Sendable {
             metadata: ["directory": "\(settings.directory)"])
     }
 
-    /// Takes the pages back from a backup for which too many are kept in memory; called each second by a thread that
-    /// does not wait for its disk.
+    /// Aborts a backup that pins too much memory; called every second by a thread that never waits for the backup disk.
     func abortIfTooSlow(overlayBytesMax: Int? = nil) {
         monitor.lock()
         defer { monitor.unlock() }
         guard let reader else { return }
-        // Writes are slowed down for one that goes on, but not for one that does not.
+        // Client writes are throttled for a backup that makes progress, but not for a stuck one: abort that earlier.
         let isStuck = MonotonicClock.nanoseconds - lastProgress > Self.stuckNanoseconds
         let limit = (overlayBytesMax ?? reader.pinnedBytesMax) / (isStuck ? 4 : 1)
         guard reader.isTooOld(overlayBytesMax: limit), reader.revokePin() else { return }
@@ -141,16 +140,16 @@ final class BackupScheduler: @unchecked Sendable {
     private var interval: UInt64 { UInt64(settings.interval.nanosecondsClamped) }
 
     private func run() {
-        // Whosever turn it is: that the directory can't be used is told before it matters.
+        // Every member checks the directory at startup, so that an unusable one is reported before it is needed.
         due = nextDue()
         wasWriter = true
         while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) { backUpIfDue() }
     }
 
-    /// Makes a backup if it is time; called now and then.
+    /// Makes a backup if one is due; called periodically.
     func backUpIfDue() {
         let isWriter = isDesignatedWriter()
-        // Whoever had it before may have made some in the same directory.
+        // The previous writer may have made backups in the same directory.
         if isWriter, !wasWriter { due = nextDue() }
         wasWriter = isWriter
         guard isWriter else { return }
@@ -162,14 +161,14 @@ final class BackupScheduler: @unchecked Sendable {
         }
     }
 
-    /// A restart does not begin the interval anew: the newest backup says when the next is due.
+    /// Derives the next due time from the newest backup, so that a restart does not reset the interval.
     private func nextDue() -> UInt64 {
         do throws(BackupError) {
             try writer.prepare()
             guard let newest = try writer.existing().last, let timeInName = newest.millisecondsSince1970
             else { return 0 }
             pendingUpload = newest
-            // One that claims to be of the future, as after the clock was set back, must not stop all.
+            // A future timestamp, as after the clock was set back, must not postpone backups.
             let now = LogTimestamp.now().millisecondsSince1970
             let createdAt = min(timeInName, now)
             metrics.lastSeconds.set(createdAt / 1000)
@@ -181,7 +180,7 @@ final class BackupScheduler: @unchecked Sendable {
         }
     }
 
-    /// Makes a backup; whether there is one now.
+    /// Makes a backup; returns whether it succeeded.
     private func makeBackup() -> Bool {
         let began = MonotonicClock.nanoseconds
         monitor.lock()
@@ -189,7 +188,7 @@ final class BackupScheduler: @unchecked Sendable {
         monitor.unlock()
         do throws(BackupError) {
             try writer.prepare()
-            // There are some if fewer are to be kept than before, and this one may need their space.
+            // Remove surplus backups first, in case `keep` was lowered: the new backup may need their space.
             removeOld(created: nil)
             let report = try writer.write(onProgress: note)
             let milliseconds = (MonotonicClock.nanoseconds - began) / 1_000_000
@@ -213,13 +212,13 @@ final class BackupScheduler: @unchecked Sendable {
         }
     }
 
-    /// Removes those that are not kept; what stays is told, and is no reason to make another backup.
+    /// Removes surplus backups; a failure is logged, but does not fail the backup.
     private func removeOld(created: BackupName?) {
         let removal = writer.removeOld(keep: settings.keep, created: created)
         for name in removal.removed {
             logger.info("removed an old backup", metadata: ["file": "\(name)"])
         }
-        // Once for each backup, also for one that finds no space beside them.
+        // Logged once per attempt, before writing, so that it also appears if the backup fails for lack of space.
         if created == nil, let newest = removal.others.last {
             logger.error(
                 """

@@ -1,7 +1,7 @@
-// BackupUploader.swift: the newest backup is copied to a bucket, on a thread of its own: a slow one holds up no backup.
-// Belongs here: which one, when it is tried again, what is said of it. Never here: requests (S3Bucket.swift), making
-// backups (BackupScheduler.swift).
-// No backup is removed from the bucket, which has rules for that: so the key needs no right to remove one.
+// BackupUploader.swift: uploads the newest backup to a bucket, on its own thread so that backups never wait for it.
+// Belongs here: choosing the backup, retries, logs and metrics. Never here: requests (S3Bucket.swift), making backups
+// (BackupScheduler.swift).
+// Expiry is left to the bucket's lifecycle rules, so the access key needs no delete permission.
 
 internal import Logging
 internal import Machine
@@ -9,22 +9,20 @@ internal import Settings
 internal import Storage
 internal import Synchronization
 
-/// Copies backups, one at a time.
+/// Uploads backups, one at a time.
 final class BackupUploader: Sendable {
     private let bucket: S3Bucket
-    /// Where the backups are.
     private let directory: String
     private let metrics: BackupMetrics
     private let logger: Logger
-    /// The newest one.
     private let newest = Mutex<BackupName?>(nil)
     private let stopping = StopSignal()
-    /// Given when the thread has ended.
+    /// Triggered when the thread exits.
     private let ended = StopSignal()
     private let thread = Mutex<SystemThread?>(nil)
 
     private static let pollNanoseconds: UInt64 = 1_000_000_000
-    /// After a failure the next attempt comes so much later, and twice as much after each further one.
+    /// The delay before the first retry, which doubles with each further failure.
     private static let retryNanoseconds: UInt64 = 60_000_000_000
     private static let retryNanosecondsMax: UInt64 = 3_600_000_000_000
 
@@ -35,7 +33,7 @@ final class BackupUploader: Sendable {
         (self.metrics, self.logger) = (metrics, logger)
     }
 
-    /// There is a newer backup, or one that an earlier process may not have copied.
+    /// Schedules the upload of a new backup, or of one that an earlier process may not have uploaded.
     func note(_ name: BackupName) { newest.withLock { $0 = name } }
 
     func start() {
@@ -43,7 +41,7 @@ final class BackupUploader: Sendable {
             var last: (name: BackupName, failures: Int, due: UInt64)?
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
                 guard let name = newest.withLock({ $0 }) else { continue }
-                // A newer one does not wait for what is due to the one before.
+                // A newer backup does not inherit the previous backup's retry delay.
                 if let last, last.name == name, MonotonicClock.nanoseconds < last.due { continue }
                 let failures = last?.name == name ? last?.failures ?? 0 : 0
                 if upload(name) {
@@ -59,7 +57,7 @@ final class BackupUploader: Sendable {
         thread.withLock { $0 = uploadThread }
     }
 
-    /// Ends the thread; a copy under way is given up.
+    /// Stops the thread, and aborts a running upload.
     func stop() {
         stopping.trigger()
         guard let thread = thread.withLock({ $0 }) else { return }
@@ -70,7 +68,7 @@ final class BackupUploader: Sendable {
             metadata: ["to": "\(bucket.location)"])
     }
 
-    /// Copies a backup unless the bucket has it; false if that has to be tried again.
+    /// Uploads a backup unless the bucket already has it; returns false if the upload must be retried.
     private func upload(_ name: BackupName) -> Bool {
         let began = MonotonicClock.nanoseconds
         do throws(S3Error) {
@@ -89,7 +87,7 @@ final class BackupUploader: Sendable {
         } catch {
             switch error {
             case .stopped: return true
-            // Old ones are removed, and there is a newer one then.
+            // The file was probably removed as surplus; the newer backup is uploaded instead.
             case .file where newest.withLock({ $0 != name }): return true
             case .connection, .file, .refused, .credentials: break
             }
@@ -114,7 +112,7 @@ final class BackupUploader: Sendable {
 }
 
 extension BackupSettings {
-    /// What copies backups, by the flag and the variables of this process; nil if nothing is to.
+    /// Creates the uploader from the flags and the environment; nil if no bucket is configured.
     func makeUploader(_ metrics: BackupMetrics, _ logger: Logger, partBytes: Int) throws(NodeError)
         -> BackupUploader?
     {

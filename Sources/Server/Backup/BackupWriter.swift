@@ -1,5 +1,5 @@
-// BackupWriter.swift: one full backup: the pages of one committed state in a file, read back and checked.
-// Belongs here: the copy, its pace, what becomes of the file. Never here: when (BackupScheduler).
+// BackupWriter.swift: writes the pages of one committed state to a file, then reads the file back to verify it.
+// Belongs here: copying, rate limiting, naming and removing files. Never here: scheduling (BackupScheduler).
 // Source: Backup.md, "Scheduled backups"; the file is what Maintenance.Snapshot would send (Rules.md M8).
 
 internal import Bolt
@@ -9,15 +9,13 @@ internal import Member
 internal import Offline
 internal import Storage
 
-/// Why a backup was not made.
 enum BackupError: Error, CustomStringConvertible {
     case storage(StorageError)
     case output(CommandError)
-    /// `foreign`: how many backups of other clusters lie there, which this one does not remove.
+    /// `foreign` counts the backups of other clusters in the directory, which are never removed automatically.
     case noSpace(directory: String, needed: UInt64, free: UInt64, foreign: Int)
-    /// The pages it pins take too much memory: the disk is too slow for how much is written.
+    /// The pinned pages use too much memory, because the backup is too slow for the database's write rate.
     case tooSlow
-    /// The member stops.
     case stopped
 
     var description: String {
@@ -51,33 +49,31 @@ enum BackupError: Error, CustomStringConvertible {
 struct BackupWriter {
     let pages: PageStore
     let directory: String
-    /// Where the store is, which must not run out of space.
+    /// The member's data directory, which backups must not deprive of space.
     let dataDirectory: String
     let identity: Identity
     let bytesPerSecond: Int64?
     var disk: any Disk = PosixDisk()
-    /// Given when the member stops.
+    /// Triggered when the member stops.
     let stopping: StopSignal
-    /// Page versions in memory above which `bytesPerSecond` does not count: the longer the copy takes, the more there
-    /// are, and at four times as many it is given up.
+    /// The size of pinned page versions above which `bytesPerSecond` is ignored, so that the copy finishes sooner; nil
+    /// for a quarter of the size at which the backup is aborted.
     var pacedOverlayBytesMax: Int?
 
     private static let pagesPerChunk = 256
-    /// Left free on a disk of the backups' own.
+    /// The space left free on a dedicated backup disk.
     static let reserveBytes: UInt64 = 16 << 20
-    /// Left free on the store's own disk, where writes are refused once it is full.
+    /// The space left free if backups share the store's disk, because a full disk makes the store refuse writes.
     ///
-    /// The log that stays for members that are behind takes 256 MiB, pages that no checkpoint has written yet
-    /// 160 MiB, a segment 64 MiB.
+    /// It covers the WAL for lagging members (256 MiB), pages awaiting a checkpoint (160 MiB) and a segment (64 MiB).
     static let storeReserveBytes: UInt64 = 512 << 20
 
-    /// What was written.
     struct Report {
         let name: BackupName
         let byteCount: UInt64
     }
 
-    /// Pages in a file that is not verified yet, and has no name.
+    /// A backup in a temporary file, not yet verified or renamed.
     struct Copy {
         let name: BackupName
         let output: OutputFile
@@ -91,7 +87,7 @@ struct BackupWriter {
         try finish(try copyState(onProgress: onProgress))
     }
 
-    /// Reads a copy back, checks it, and gives it its name.
+    /// Reads a copy back, verifies it, and renames it to its final name.
     func finish(_ copy: Copy) throws(BackupError) -> Report {
         try withOutputErrors { () throws(CommandError) in
             try copy.output.finish(byteCount: copy.byteCount, proceed: throwIfStopping) {
@@ -104,10 +100,10 @@ struct BackupWriter {
         return Report(name: copy.name, byteCount: copy.byteCount + 32)
     }
 
-    /// Copies the committed state, which is pinned until this returns and no longer: checking takes its time.
+    /// Copies the committed state, which is pinned only during this call and not during the slow verification.
     ///
-    /// - Parameter onProgress: gets what pins the state, at first and before each write: any of them may last for
-    ///   good, and only others can take the state back then.
+    /// - Parameter onProgress: receives the reader at the start and before each write, so that another thread can
+    ///   release the pin if a write blocks forever.
     func copyState(
         onProgress: (SnapshotReader) -> Void = { _ in }
     ) throws(BackupError) -> Copy {
@@ -129,7 +125,7 @@ struct BackupWriter {
             byteCount: try copy(source, to: output, onProgress: onProgress))
     }
 
-    /// In a common directory each member has its own.
+    /// Includes the member ID, because members may share the backup directory.
     private var unfinishedSuffix: String {
         ".\(identity.memberID.idText)\(OutputFile.unfinishedSuffix)"
     }
@@ -138,7 +134,7 @@ struct BackupWriter {
         guard !stopping.isTriggered else { throw .refused("\(BackupError.stopped)") }
     }
 
-    /// Refuses a backup that would leave too little free.
+    /// Throws if a backup of this size would leave too little free space.
     func checkSpace(for bytes: UInt64) throws(BackupError) {
         let free = try withStorageErrors { () throws(StorageError) in
             do throws(DiskError) {
@@ -187,9 +183,9 @@ struct BackupWriter {
         }
     }
 
-    /// The name of a backup of what is committed, made now.
+    /// The name for a backup made now.
     ///
-    /// - Parameter revision: that of an older state.
+    /// - Parameter revision: the backup's revision; nil for the current committed revision.
     private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
         let incarnation = try withStorageErrors { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.incarnation()
@@ -216,9 +212,9 @@ struct BackupWriter {
         }
     }
 
-    /// Makes the directory, and takes away what interrupted backups of this member left.
+    /// Creates the directory, and removes the temporary files of this member's interrupted backups.
     ///
-    /// Those of others may be under way; one that is older than all backups has nobody any more.
+    /// Another member's file may be in use, so it is removed only if it is older than all complete backups.
     func prepare() throws(BackupError) {
         let current = try currentName()
         try withStorageErrors { () throws(StorageError) in
@@ -228,7 +224,7 @@ struct BackupWriter {
                 let oldest = names.compactMap { BackupName($0) }
                     .filter { $0.isOfSameCluster(as: current) }.min()
                 for name in names where name.hasSuffix(OutputFile.unfinishedSuffix) {
-                    // What follows on the backup's own name is a member's id.
+                    // A temporary file's name is the backup's name followed by a member ID and a suffix.
                     guard let backup = BackupName("\(name.prefix { $0 != "." }).db"),
                         backup.isOfSameCluster(as: current),
                         name.hasSuffix(unfinishedSuffix) || oldest.map({ backup < $0 }) ?? false
@@ -241,20 +237,18 @@ struct BackupWriter {
         }
     }
 
-    /// What came of removing old backups.
     struct Removal {
-        /// The names of those that are gone.
         var removed: [String] = []
-        /// Those of other clusters with the same id: they stay.
+        /// Backups of other incarnations with the same cluster ID, which are kept.
         var others: [BackupName] = []
-        /// The first reason for which any is not gone.
+        /// The first error that prevented a removal.
         var failure: BackupError?
     }
 
-    /// Removes the oldest beyond `keep`, but not the one just made.
+    /// Removes this incarnation's oldest backups beyond `keep`, but never `created`.
     ///
-    /// The cluster's id follows from flags. One that began anew, because a disk was not mounted or a name was changed,
-    /// has that of the old one, whose backups may be all that is left of it.
+    /// The cluster ID is derived from flags, so a cluster that is bootstrapped again by accident (an unmounted disk, a
+    /// changed name) has the old cluster's ID. The old cluster's backups may be all that is left of its data.
     func removeOld(keep: Int, created: BackupName?) -> Removal {
         var removal = Removal()
         do throws(BackupError) {
@@ -262,7 +256,7 @@ struct BackupWriter {
             if let created { newest = created } else { newest = try currentName() }
             let now = BackupName(clusterID: identity.clusterID, at: .now(), revision: .max)
             let all = try listed().filter { $0.clusterID == identity.clusterID }
-            // Where nobody drew this cluster's number yet, or it can't be read, the others' say nothing.
+            // Without this cluster's incarnation, backups cannot be attributed to another incarnation.
             if newest.incarnation != 0 {
                 removal.others = all.filter { !$0.isOfSameCluster(as: newest) }
             }
@@ -281,10 +275,9 @@ struct BackupWriter {
         return removal
     }
 
-    /// Which of some backups to remove, given oldest first; `created` is nil as long as the next one is not made.
+    /// Selects the backups to remove from `names`, oldest first; `created` is nil before the new backup is made.
     ///
-    /// Those of the future go first: they are of a time when the clock was wrong, and would
-    /// outlive all others.
+    /// Backups with future timestamps are removed first: they stem from a wrong clock and would outlive all others.
     static func surplus(
         _ names: [BackupName], keep: Int, created: BackupName?, now: BackupName
     ) -> ArraySlice<BackupName> {

@@ -17,23 +17,21 @@ final class AutomaticJoin: Sendable {
     private let configuration: Configuration
     private let peerRequests: PeerRequests
     private let logger: Logger
-    /// For messages.
+    /// The data directory, for error messages.
     private let path: String
-    /// Given once an order was taken: nobody has to be asked any more.
+    /// Triggered when a bootstrap request is accepted, which ends the polling.
     private let bootstrapAccepted = StopSignal()
 
-    /// The pause after a round: short while members start together, long once somebody has to come first.
-    ///
-    /// Each question costs both sides a handshake of TLS.
+    /// The pause between polls, each of which costs TLS handshakes: short at first, when members start together.
     private static func pauseNanoseconds(after elapsed: UInt64, isClusterFull: Bool) -> UInt64 {
         isClusterFull ? clusterFullPauseNanoseconds : elapsed < fastRetryPeriodNanoseconds ? 500_000_000 : 2_000_000_000
     }
-    /// The same where there are as many members as there are to be: each attempt is an entry of their log.
+    /// The pause while the cluster is at its desired size, because each join attempt costs a Raft log entry.
     private static let clusterFullPauseNanoseconds: UInt64 = 10_000_000_000
     private static let fastRetryPeriodNanoseconds: UInt64 = 30_000_000_000
     private static let reportIntervalNanoseconds: UInt64 = 10_000_000_000
 
-    /// Nil for a member that has its cluster, or finds it otherwise.
+    /// Nil if the member already belongs to a cluster, or does not use `--martlet-members`.
     init?(
         _ configuration: Configuration, _ directory: DataDirectory, _ client: BootstrapClient,
         _ gate: JoinGate, logger: Logger
@@ -50,7 +48,7 @@ final class AutomaticJoin: Sendable {
         guard let search else { return nil }
         self.search = Mutex(search)
         var quietClient = client
-        // It asks all the time: what it waits for is told now and then.
+        // Failures are expected while polling; a periodic warning summarizes them.
         quietClient.failureLevel = .debug
         peerRequests = PeerRequests(client: quietClient, gate: gate)
         self.configuration = configuration
@@ -58,9 +56,9 @@ final class AutomaticJoin: Sendable {
         path = directory.path
     }
 
-    // MARK: being asked
+    // MARK: incoming requests
 
-    /// Answers a question on a port for members; nil for what only a member of a cluster can answer.
+    /// Responds to a request on the peer port; nil for requests that only a cluster member can serve.
     func respond(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection) -> [UInt8]? {
         let gate = peerRequests.gate
         let now = MonotonicClock.now
@@ -72,7 +70,7 @@ final class AutomaticJoin: Sendable {
             guard let request = AuthenticatedRequest(valid: bytes),
                 let proposal = BootstrapProposal(valid: request.content.array)
             else { return nil }
-            // Clients may have certificates of the same authority.
+            // Check the host too, because clients may have certificates from the same CA.
             let urls = proposal.members.flatMap(\.peerURLs)
             let isUnknownHost = connection.certificate?.isForMember(at: urls) == false
             let refusal =
@@ -91,9 +89,9 @@ final class AutomaticJoin: Sendable {
         return refusal
     }
 
-    // MARK: asking
+    // MARK: outgoing requests
 
-    /// Blocks until the directory is that of a member.
+    /// Blocks until this member has joined a cluster or accepted a bootstrap request.
     func run() throws(NodeError) {
         logger.info(
             "this member has no data; it will join an existing cluster or wait for \"martlet bootstrap\"",
@@ -109,7 +107,7 @@ final class AutomaticJoin: Sendable {
             if let stored = tryToJoin(&reasons, &isClusterFull) { return try initializeDirectory(stored) }
             if MonotonicClock.nanoseconds >= nextReport {
                 nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
-                // It may have to wait for an operator, and must not be taken for one that hangs.
+                // The wait may last until an operator acts, so keep the service manager from treating it as a hang.
                 ServiceManager.notify(.startingAnew)
                 logger.warning(
                     "waiting for a cluster to join",
@@ -121,9 +119,9 @@ final class AutomaticJoin: Sendable {
         }
     }
 
-    /// Asks everybody there is; who this member has become, or nil with reasons.
+    /// Asks the running members to admit this one; returns the new identity, or nil after adding to `reasons`.
     ///
-    /// - Parameter isClusterFull: becomes true if there are to be no more members.
+    /// - Parameter isClusterFull: set to true if the cluster's desired size leaves no slot for this member.
     private func tryToJoin(_ reasons: inout [String], _ isClusterFull: inout Bool) -> StoredIdentity? {
         let targets = configuration.martletMembers.resolve(
             defaultingTo: configuration.initialAdvertisePeerURLs.first, names: SystemResolver(),
@@ -152,9 +150,9 @@ final class AutomaticJoin: Sendable {
         return nil
     }
 
-    /// Tells the cluster that there are to be more members, if Kubernetes says so: its leader may not have looked yet.
+    /// Sends the StatefulSet's replica count to the cluster, whose leader may not have polled it yet.
     ///
-    /// - Returns: whether this member is one of them.
+    /// - Returns: whether this pod is within the desired replicas; also true if the count cannot be read.
     private func declareDesiredSize(at target: MemberSeeds.Target, _ participant: ParticipantResponse) -> Bool {
         do throws(StatefulSet.RequestError) {
             guard let desired = try StatefulSet.current?.desiredState() else { return false }
@@ -170,7 +168,7 @@ final class AutomaticJoin: Sendable {
 
     private func initializeDirectory(_ stored: StoredIdentity) throws(NodeError) {
         let directory = search.withLock { $0.end() }
-        // Without the lock, for which the peer ports wait: what a removed member had goes first.
+        // Outside the lock, which blocks peer requests: a removed member's old data may have to be cleared first.
         try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.initialize(as: stored)
         }

@@ -1,16 +1,15 @@
 // BootstrapClient+Etcd.swift: whether etcd itself listens at a peer URL.
-// Belongs here: the request and its time limit. Never here: what follows from it (InitialMemberCheck.swift).
-// Source: etcd 3.4 and 3.5 serve /version on the peer port, with a member "etcdserver".
+// Belongs here: the request and its time limit. Never here: acting on the result (InitialMemberCheck.swift).
+// Source: etcd 3.4 and 3.5 serve /version on the peer port, with a JSON field "etcdserver".
 
 internal import Etcd
 internal import Machine
 internal import Transport
 
 extension BootstrapClient {
-    /// The request blocks for seconds on a host that is down, which must not delay a bootstrap for as long.
+    /// The probe's time limit; without it, a host that is down would delay the bootstrap by several seconds.
     private static let probeNanoseconds: UInt64 = 1_000_000_000
 
-    /// Whether etcd answers at a peer URL.
     func findsEtcd(at url: EndpointURL) -> Bool {
         let target = ClientTarget(
             host: url.host, port: url.port, tls: url.scheme.isSecure ? tls?.clientTLS : nil)

@@ -1,5 +1,5 @@
-// BootstrapClient+Failures.swift: why a handshake with a peer failed, in words that name the cause.
-// Belongs here: a second, unverified look at the port. Never here: sending anything to a peer that is not verified.
+// BootstrapClient+Failures.swift: diagnoses a failed handshake with a peer.
+// Belongs here: reconnecting without verification to see the certificate. Never here: sending data to such a peer.
 
 internal import Etcd
 internal import Machine
@@ -8,7 +8,7 @@ internal import Transport
 extension BootstrapClient {
     private static let inspectionNanoseconds: UInt64 = 500_000_000
 
-    /// The failure of a request, with the URL.
+    /// Describes a failed request, with the URL and the likely cause.
     func explain(_ error: any Error, at url: EndpointURL, address: String?) -> String {
         guard let error = error as? PeerError else { return "\(url): \(error)" }
         switch error {

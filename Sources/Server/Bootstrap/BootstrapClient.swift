@@ -1,5 +1,5 @@
-// BootstrapClient.swift: one question to another member, on a connection of its own.
-// Belongs here: connecting, the time limit. Never here: what is asked and why (Bootstrapper, InitialMemberCheck).
+// BootstrapClient.swift: sends one request to another member, on a dedicated connection.
+// Belongs here: connecting and timeouts. Never here: the content of requests (Bootstrapper, InitialMemberCheck).
 
 internal import Calls
 internal import Etcd
@@ -12,37 +12,37 @@ internal import Storage
 internal import Synchronization
 package import Transport
 
-/// Asks members before this one is one of them; must not be used on an event loop.
+/// A blocking peer client for a process that is not a member yet; must not be used on an event loop.
 package struct BootstrapClient {
     let name: String
     let group: MultiThreadedEventLoopGroup
     let tls: PeerTLS?
     let logger: Logger
-    /// How loud a question without an answer is.
+    /// The log level for failed requests.
     var failureLevel = Logger.Level.info
-    /// Once given, no answer is waited for.
+    /// Cancels pending and future requests when triggered.
     var stopping = StopSignal()
 
-    /// Called if something may listen at a URL, but does not greet as a member.
+    /// Called if a URL may have a listener that does not complete the peer handshake.
     var onHandshakeFailure: @Sendable (EndpointURL) -> Void = { _ in }
 
-    /// Longer than an election, for some questions go through the log.
+    /// Longer than an election, because some requests go through the Raft log.
     var timeoutSeconds: Int64 = 5
-    /// How long a greeting is waited for before a second connection is tried beside the first; then twice as long.
+    /// How long to wait for a handshake before dialing again in parallel; doubles with each attempt.
     private static let handshakeRetryDelay = TimeAmount.milliseconds(250)
 
     package init(name: String, group: MultiThreadedEventLoopGroup, tls: PeerTLS?, logger: Logger) {
         (self.name, self.group, self.tls, self.logger) = (name, group, tls, logger)
     }
 
-    /// The answer; nil if there was none in time.
+    /// Returns the response; nil on failure or timeout.
     func sendRequest(_ url: EndpointURL, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
         sendRequest(url, at: nil, kind, bytes)
     }
 
-    /// The same at one address of a host; nil for any.
+    /// Sends a request to one `address` of the URL's host, or to any of its addresses if that is nil.
     ///
-    /// - Parameter failed: told why there is no answer, with the URL.
+    /// - Parameter failed: called with the URL and the reason if there is no response.
     func sendRequest(
         _ url: EndpointURL, at address: String?, _ kind: PeerFrame, _ bytes: [UInt8],
         failed: (String) -> Void = { _ in }
@@ -52,7 +52,7 @@ package struct BootstrapClient {
         let promise = loop.makePromise(of: [UInt8].self)
         let exchange = BootstrapExchange(promise: promise)
         loop.scheduleTask(in: .seconds(timeoutSeconds)) { exchange.timeOut() }
-        // Who asks has no id yet, and may not know the cluster's.
+        // The sender has no member ID yet, and may not know the cluster ID.
         let anonymous = PeerIdentity(clusterID: 0, memberID: 0, name: name)
         let settings = PeerSettings(
             identity: anonymous, tls: tls, group: group, handler: exchange,
@@ -84,10 +84,10 @@ package struct BootstrapClient {
         }
     }
 
-    /// Connects, and once more whenever nobody has greeted for long; the first that is greeted carries the question.
+    /// Dials repeatedly until a handshake completes; the first connection to complete one carries the request.
     ///
-    /// A proxy takes connections for a member that does not listen yet, and may leave them silent for ever. A member
-    /// that begins meanwhile would be found by the next question only.
+    /// A proxy may accept a connection for a member that is not listening yet, and never forward it. Without redialing,
+    /// a member that starts meanwhile would be found only by the next request.
     private static func dial(
         _ peerURL: PeerURL, _ settings: PeerSettings, on loop: any EventLoop,
         retryDelay: TimeAmount,
@@ -114,16 +114,16 @@ package struct BootstrapClient {
     }
 }
 
-/// The handler of the connections that one question needs.
+/// The handler for all connection attempts of one request.
 private final class BootstrapExchange: PeerHandler {
     private struct NoResponse: Error, CustomStringConvertible {
         let description: String
     }
 
     private let promise: EventLoopPromise<[UInt8]>
-    /// Nobody has greeted yet, and the question is not given up.
+    /// True until a handshake completes or the request fails.
     private let isWaiting = Atomic(true)
-    /// Attempts to connect that have not failed.
+    /// The number of connection attempts that have not failed.
     private let attempts = Atomic(0)
     private let handshakeCompleted = Atomic(false)
 
@@ -135,7 +135,7 @@ private final class BootstrapExchange: PeerHandler {
 
     var hasCompletedHandshake: Bool { handshakeCompleted.load(ordering: .relaxed) }
 
-    /// Whether a connection that was greeted is the first one.
+    /// Claims the request for a connection that completed its handshake; false if the request is taken or has failed.
     func claim(for connection: PeerConnection) -> Bool {
         guard isWaiting.exchange(false, ordering: .relaxed) else { return false }
         handshakeCompleted.store(true, ordering: .relaxed)
@@ -145,7 +145,7 @@ private final class BootstrapExchange: PeerHandler {
 
     func attemptStarted() { attempts.wrappingAdd(1, ordering: .relaxed) }
 
-    /// Ends the question if no other attempt is under way: one that began earlier may yet be greeted.
+    /// Fails the request only if no other attempt is pending, because that attempt may still succeed.
     func attemptFailed(_ error: any Error) {
         if attempts.wrappingSubtract(1, ordering: .relaxed).newValue == 0 { fail(error) }
     }

@@ -1,5 +1,5 @@
-// Bootstrapper.swift: whose an empty data directory becomes, after asking the members that run.
-// Belongs here: asking, and writing the answer down. Never here: the decision (StartDecision.swift).
+// Bootstrapper.swift: determines the member identity of a data directory, asking running members if it is empty.
+// Belongs here: querying members and persisting the identity. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
 internal import Calls
@@ -11,23 +11,22 @@ internal import Offline
 internal import Settings
 internal import Storage
 
-/// Finds out how this member begins.
+/// Determines whether this member restarts, bootstraps or joins.
 struct Bootstrapper {
     let configuration: Configuration
     let directory: DataDirectory
-    /// Asks a member; nil if it has no answer.
+    /// Sends a request to a member; returns nil if there is no response.
     let sendRequest: (EndpointURL, PeerFrame, [UInt8]) -> [UInt8]?
     let logger: Logger
 
-    /// How often all members are asked who they are before a start is given up.
+    /// How many rounds of querying all members are made before startup fails.
     private static let roundsMax = 10
-    /// How often they are asked for a fresh identity: for some seconds after their own start, and while the
-    /// old one is still connected, they refuse.
+    /// How many rounds request a new identity, which members refuse just after their own start and while the old
+    /// identity is still connected.
     private static let replacementRoundsMax = 100
-    /// The pause between two rounds.
     private static let pauseMilliseconds: UInt64 = 500
 
-    /// Whose the directory is; an empty one becomes this member's.
+    /// Returns the directory's identity; for an empty directory, obtains and persists one.
     func claim() throws(NodeError) -> StoredIdentity {
         let (store, stored, evidence) = try ServerNode.storing(in: directory, inspectDirectory)
         let facts = StartFacts(store: store, joins: configuration.joins(with: store))
@@ -59,10 +58,9 @@ struct Bootstrapper {
         return newIdentity
     }
 
-    /// What the directory holds now that a migration is over; an identity that was never used gives way to the flags.
+    /// Classifies the directory after any migration has finished, and discards an unused identity if the flags changed.
     ///
-    /// This is stricter than `DataDirectory.state()`: no migration runs any more, so NEW does not excuse data without
-    /// an identity.
+    /// Stricter than `DataDirectory.state()`: data without an identity is an error even if the NEW marker exists.
     private func inspectDirectory() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
         if let evidence = try directory.supersession() { return (.superseded, nil, evidence) }
         if let stored = try directory.identity() {
@@ -101,7 +99,7 @@ struct Bootstrapper {
             case .bootstrap(let identity, let members):
                 return StoredIdentity(identity, initialMembers: members)
             case .join(let identity, let members): return StoredIdentity(identity, peers: members)
-            // However long it takes until somebody leads: a voter that joins must have the newest members.
+            // Wait indefinitely for a leader, because a joining voter needs the current membership.
             case .retry: pause()
             case .rejoin(let old, let clusterID, let members):
                 if let (id, rows) = try replace(old) {
@@ -109,7 +107,8 @@ struct Bootstrapper {
                         Identity(clusterID: clusterID, memberID: id),
                         peers: rows.isEmpty ? members : rows)
                 }
-                // Replaced it may be, and the answer lost: then its place is one to join.
+                // The replacement may have succeeded with its response lost; the next round then joins as the new
+                // member.
                 round += 1
                 guard round < Self.roundsMax else { throw .notReplaced(old.id, .memberNotFound) }
                 pause()
@@ -117,10 +116,10 @@ struct Bootstrapper {
         }
     }
 
-    /// What a running member says of the cluster; nil if none answers.
+    /// Returns a running member's view of the cluster; nil if none responds.
     ///
-    /// Founders start at about the same time, so a founder asks each other member once; whoever joins
-    /// cannot begin without an answer, and looks for that of the leader.
+    /// Initial members start at about the same time, so they query each other only once. A joining member cannot start
+    /// without a response, so it retries, and prefers the leader's response.
     private func queryMembers() -> BootstrapResponse? {
         let (urls, request) = BootstrapPlan.peersToQuery(configuration)
         let isJoining = configuration.initialClusterState == .existing
@@ -140,7 +139,7 @@ struct Bootstrapper {
         return nil
     }
 
-    /// Asks the cluster for a new identity in place of one whose data is gone; nil if it knows no such member any more.
+    /// Asks the cluster for a new identity to replace one whose data is lost; nil if `old` is no longer a member.
     private func replace(_ old: MemberRow) throws(BootstrapError) -> (UInt64, [MemberRow])? {
         let request = BootstrapPlan.replacement(of: old, configuration).encoded()
         let (urls, _) = BootstrapPlan.peersToQuery(configuration)
@@ -172,16 +171,16 @@ struct Bootstrapper {
 }
 
 extension Configuration {
-    /// Whether the flags ask to join a running cluster; a superseded member's old flags name nobody to ask.
+    /// Whether the flags ask to join a running cluster; a superseded member's flags must also name another member.
     func joins(with store: StoreFinding) -> Bool {
         initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)
     }
 
-    /// Whether this is a founder that nobody has founded with, and that is told something else now: that the cluster
-    /// runs, or who else founds it.
+    /// Whether to discard the identity of an initial member without data, because the flags now say to join or list
+    /// other initial members, or because its bootstrap was refused.
     ///
-    /// It has never voted or served: before it does, it has data. Settings that name this member alone change nothing:
-    /// so do those without `--initial-cluster`, and a cluster of one would serve while the others wait for it.
+    /// This is safe: a member without data has never voted or served. Flags that list only this member are ignored,
+    /// since that is also the default of `--initial-cluster`: a single-node cluster would serve while its peers wait.
     func shouldDiscardIdentity(
         _ stored: StoredIdentity, _ directory: DataDirectory
     ) throws(StorageError) -> Bool {

@@ -1,7 +1,7 @@
-// Configuration+Discovery.swift: DNS, or a discovery service, is asked who the members are, if that is still open.
-// Belongs here: when it is asked. Never here: how (SystemResolver.swift, DiscoveryRegistry.swift), what the answers mean
-// (ClusterDiscovery.swift, InitialMemberList.swift).
-// Source: etcd asks only while the data directory is empty; later the settings of the first start mean nothing (K10).
+// Configuration+Discovery.swift: finds the initial members through DNS or a discovery service at the first start.
+// Belongs here: when discovery runs. Never here: the queries (SystemResolver.swift, DiscoveryRegistry.swift),
+// interpreting responses (ClusterDiscovery.swift, InitialMemberList.swift).
+// Source: etcd runs discovery only while the data directory is empty, and ignores its settings afterward (K10).
 
 internal import Etcd
 internal import Logging
@@ -10,15 +10,15 @@ internal import Settings
 internal import Storage
 
 extension Configuration {
-    /// Puts what the records of `--discovery-srv` say in the place of `--initial-cluster`.
+    /// Replaces `--initial-cluster` with the members found through `--discovery-srv` or a discovery service.
     ///
-    /// To be called before anything uses the network, by the thread that starts the process: it waits for name servers.
+    /// Blocks on name servers, so the main thread must call it at startup, before anything else uses the network.
     mutating func discoverCluster(
         in directory: DataDirectory, by names: any NameService, logger: Logger
     ) throws(NodeError) {
         guard discovery.isOn else { return }
         if let stored = try retainedIdentity(in: directory) {
-            // The records may have called this member's host by another name than its flags do.
+            // The DNS records may have used a different host name for this member than its flags do.
             for row in stored.initialMembers + stored.peers where row.id == stored.identity.memberID
             {
                 initialAdvertisePeerURLs = row.peerURLs.compactMap { EndpointURL(valid: $0) }
@@ -41,7 +41,7 @@ extension Configuration {
         try checkDiscoveredCluster()
     }
 
-    /// Puts those that registered first in the place of `--initial-cluster`.
+    /// Replaces `--initial-cluster` with the members that registered first at the discovery service.
     private mutating func discoverInitialMembers(
         in directory: DataDirectory, _ logger: Logger
     ) throws(NodeError) {
@@ -67,7 +67,7 @@ extension Configuration {
             "discovered the initial members of the cluster",
             metadata: ["members": "\(names.joined(separator: ","))"])
         let isInitialMember = initialMembers.contains { $0.name == name && isOwn($0.peerURLs) }
-        // Once others have said that its data is gone, a founder can only join, too.
+        // An initial member that the others refused because it lost its data must join like a late member.
         let isLost = try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.wasRefused()
         }
@@ -89,7 +89,7 @@ extension Configuration {
         }
     }
 
-    /// Whose the directory is and stays; nil if this start makes it somebody's.
+    /// The stored identity if this start keeps it; nil if this start has to obtain one.
     func retainedIdentity(in directory: DataDirectory) throws(NodeError) -> StoredIdentity? {
         do throws(StorageError) {
             guard let stored = try directory.identity() else { return nil }

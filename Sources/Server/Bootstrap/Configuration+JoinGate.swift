@@ -1,28 +1,27 @@
-// Configuration+JoinGate.swift: what members that join by themselves have to prove, by the settings.
-// Belongs here: which proof, and the secret's file. Never here: checking one (JoinGate.swift).
+// Configuration+JoinGate.swift: derives the authentication for automatic joins from the settings.
+// Belongs here: choosing the credential, reading the token file. Never here: verifying requests (JoinGate.swift).
 
 internal import Etcd
 package import Member
 package import Settings
 
 extension Configuration {
-    /// A secret that can be guessed keeps nobody out.
+    /// Shorter secrets could be guessed.
     private static let secretBytesMin = 16
     private static let secretBytesMax = 4096
 
-    /// Whether members join this cluster by themselves.
     var allowsAutomaticJoin: Bool {
         !martletMembers.isEmpty || discovery.registry.isOn && discovery.registry.fallback == .join
     }
 
-    /// Who is let in by this member, and what this one shows others.
+    /// The gate that authenticates incoming join requests and signs this member's own.
     package func joinGate() throws(ConfigurationError) -> JoinGate {
         var generator = SystemRandomNumberGenerator()
         let challengeKey = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
         return JoinGate(try joinKey(), challengeKey: challengeKey)
     }
 
-    /// What a command shows members, which lets nobody in itself.
+    /// The gate for a command, which only signs outgoing requests.
     package func commandJoinGate() throws(ConfigurationError) -> JoinGate {
         JoinGate(joinTokenFile.isEmpty ? .certificate : .secret(try joinSecret()), challengeKey: [])
     }
@@ -45,12 +44,12 @@ extension Configuration {
     private func joinKey() throws(ConfigurationError) -> JoinGate.Key {
         guard allowsAutomaticJoin else { return .closed }
         guard joinTokenFile.isEmpty else { return .secret(try joinSecret()) }
-        // The authorities of the system give certificates to everybody.
+        // An explicit CA file is required, because anyone can get a certificate from the system's CAs.
         let isChecked =
             listenPeerURLs.allSatisfy(\.scheme.isSecure) && peerTLS.requiresCertificate
             && !peerTLS.trustedCAFile.isEmpty && peerTLS.distinguishesMembers
         if isChecked { return .certificate }
-        // Whoever knows the token could have been a founder.
+        // The discovery token can serve as the secret: anyone who knows it could have registered as an initial member.
         let token = initialClusterToken.split(separator: "/").last ?? ""
         if discovery.registry.isOn, token.utf8.count >= Self.secretBytesMin {
             return .secret(Array(initialClusterToken.utf8))

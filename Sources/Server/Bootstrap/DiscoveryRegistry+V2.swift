@@ -18,7 +18,7 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
         location = "\(url.isSecure ? "https" : "http")://\(url.host):\(url.port)"
     }
 
-    /// What API v2 says of a key that there is not.
+    /// API v2's error code for a missing key.
     private static let keyNotFound: Int64 = 100
     private static let keyExists: Int64 = 105
 
@@ -32,7 +32,7 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
     func registrations() throws(RegistryRequestError) -> [Registration] {
         guard let node = try sendRequest("GET", "")["node"] else { throw notDiscoveryService }
         return (node["nodes"]?.elements ?? []).compactMap { node in
-            // Hidden ones, such as _config, are no members.
+            // Hidden keys, such as _config, are not members.
             guard let id = node["key"]?.text?.split(separator: "/").last, !id.hasPrefix("_"),
                 let text = node["value"]?.text, let order = node["createdIndex"]?.integer
             else { return nil }
@@ -51,7 +51,7 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
         do throws(RegistryRequestError) {
             _ = try sendRequest("GET", "?wait=true&recursive=true&waitIndex=\(order + 1)", timeoutsMax: 2)
         } catch {
-            // The list tells what is wrong, if anything is.
+            // Ignored: the next call of `registrations()` reports any lasting error.
         }
     }
 

@@ -36,7 +36,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
                         host: url.host, port: url.scheme.isUnix ? nil : url.port,
                         tls: url.scheme.isSecure ? tls : nil))
             } catch {
-                // The text may contain a password.
+                // Do not quote the endpoint, which may contain a password.
                 throw .refused(
                     "--discovery-endpoints: endpoint \(targets.count + 1): expected \(error.expected)"
                 )
@@ -79,11 +79,11 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
                 try client.begin(
                     Method.watch.path, WatchRequest.create(request).encoded(),
                     token: try logIn(client), timeoutMilliseconds: Self.watchMilliseconds)
-                // The first message says that the watch has begun.
+                // The first message only confirms that the watch was created.
                 if try client.next() != nil { _ = try client.next() }
                 return
             } catch {
-                // Also at the end of the time. The list tells what is wrong, if anything is.
+                // Includes the watch's timeout. The next call of `registrations()` reports any lasting error.
                 if case .refused = error { return }
             }
         }
@@ -91,7 +91,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
 
     private static let watchMilliseconds = 10_000
 
-    /// All that is below the directory of members: "0" is what follows "/".
+    /// The key range of all member registrations; "0" is the character after "/".
     private var members: (key: Bytes, rangeEnd: Bytes) {
         (Bytes("\(prefix)/members/".utf8Bytes), Bytes("\(prefix)/members0".utf8Bytes))
     }
@@ -105,7 +105,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         }
     }
 
-    /// Asks the first endpoint that can be reached.
+    /// Sends a request to the first reachable endpoint.
     private func sendRequest(_ method: Method, _ request: [UInt8]) throws(RegistryRequestError)
         -> [UInt8]
     {
@@ -124,7 +124,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         throw .unreachable(reasons.joined(separator: "; "))
     }
 
-    /// The token of a user; empty if there is none.
+    /// Logs in and returns the auth token; empty if no user is configured.
     private func logIn(_ client: GRPCClient) throws(ClientError) -> String {
         let (name, password) = settings.user.splitOnce(at: ":")
         guard !name.isEmpty else { return "" }

@@ -15,24 +15,21 @@ internal import Transport
 protocol DiscoveryRegistry {
     /// Where the service is, for logs and errors: without the token, which is a secret.
     var location: String { get }
-    /// How many members found the cluster, as text; nil if there is no such token.
+    /// The number of initial members, as text; nil if the discovery token is unknown.
     func size() throws(RegistryRequestError) -> String?
-    /// All members that have registered.
     func registrations() throws(RegistryRequestError) -> [Registration]
     /// Registers a member, whose id must not be registered yet.
     func register(id: String, text: String) throws(RegistryRequestError)
-    /// Returns once somebody has registered behind that place in the order, after a while without, or if there is no
-    /// waiting.
+    /// Waits for a registration later than `order`; also returns after a timeout, or if the service cannot watch.
     func awaitRegistration(after order: Int64)
 }
 
-/// Why the service did not do what it was asked.
 enum RegistryRequestError: Error {
-    /// It may answer later.
+    /// A transient failure; the request is retried.
     case unreachable(String)
     case permanent(RegistryError)
 
-    /// What an error of a connection means for somebody who can wait.
+    /// Classifies a client error as transient or permanent.
     init(_ error: ClientError) {
         switch error {
         case .connection, .protocolError: self = .unreachable("\(error)")
@@ -51,7 +48,7 @@ struct RegistrySession {
     let registry: any DiscoveryRegistry
     let logger: Logger
 
-    /// The service is asked no more often than that.
+    /// The minimum interval between polls of the service.
     private static let pauseNanoseconds: UInt64 = 500_000_000
     private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
@@ -82,7 +79,7 @@ struct RegistrySession {
                 case .complete(let members): return members
                 case .incomplete(let found):
                     state = "\(found) of \(size) members have registered"
-                    // An answer that is older than the registration shows none.
+                    // A stale response may lack this member's registration, so `hasRegistered` prevents a second one.
                     if !hasRegistered, !known.contains(where: { $0.id == own.id }) {
                         try registry.register(id: own.id, text: own.text)
                         hasRegistered = true

@@ -17,27 +17,25 @@ final class InitialMemberCheck: @unchecked Sendable {
     // @unchecked Sendable: `thread` belongs to the owner; `client` is set once.
     private let stored: StoredIdentity
     private var client: BootstrapClient
-    /// Whether no founder may be missing, as those of "martlet found".
+    /// Whether all initial members must respond, not just a quorum, as after `martlet bootstrap`.
     private let needsAll: Bool
     private let directory: DataDirectory
     private let logger: Logger
     private let stopping = StopSignal()
-    /// The fault that was told last; belongs to the thread.
+    /// The last warning that was logged; confined to the thread.
     private var lastWarning: BootstrapError?
-    /// Where the member that was asked last still runs etcd; belongs to the thread.
+    /// The URL at which the last queried member still runs etcd; confined to the thread.
     private var etcdURL: EndpointURL?
-    /// Why members could not be asked in this round; belongs to the thread.
+    /// The errors of this round's requests; confined to the thread.
     private var faults: [String] = []
     private var thread: SystemThread?
 
-    /// The pause after a round: short while initial members start together, long once somebody has to come first.
-    ///
-    /// Each question costs both sides a handshake of TLS.
+    /// The pause between polls, each of which costs TLS handshakes: short at first, when members start together.
     static func pauseNanoseconds(after elapsed: UInt64) -> UInt64 {
         elapsed < fastRetryPeriodNanoseconds ? 50_000_000 : 1_000_000_000
     }
     private static let fastRetryPeriodNanoseconds: UInt64 = 10_000_000_000
-    /// Between two lines that tell whom this member waits for.
+    /// The interval between log lines about missing members.
     private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     init(
@@ -47,7 +45,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         self.stored = stored
         self.needsAll = needsAll
         self.client = client
-        // It asks all the time: what it waits for is told now and then.
+        // Failures are expected while polling; a periodic warning summarizes them.
         self.client.failureLevel = .debug
         self.client.stopping = stopping
         self.directory = directory
@@ -71,7 +69,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         thread?.join()
     }
 
-    /// True once this member may vote; false when the node stops before.
+    /// Returns true once this member may vote, or false if the node stops first.
     private func run() throws(BootstrapError) -> Bool {
         let others = stored.initialMembers.filter { $0.id != stored.identity.memberID }
         let began = MonotonicClock.nanoseconds
@@ -138,7 +136,7 @@ final class InitialMemberCheck: @unchecked Sendable {
             else { continue }
             let verdict = BootstrapVerdict(response, to: own)
             if case .none = verdict {
-                // Somebody else's member at that place: it says nothing of this cluster.
+                // A member of another cluster listens at that URL, so its response does not count.
                 warnOnce(.otherCluster(running: response.clusterID, own: own.clusterID))
             }
             return verdict
@@ -148,7 +146,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         return .running
     }
 
-    /// Tells of a fault once for as long as it stays the same.
+    /// Logs a warning unless it equals the previous one.
     private func warnOnce(_ error: BootstrapError) {
         guard error != lastWarning else { return }
         lastWarning = error
@@ -157,10 +155,10 @@ final class InitialMemberCheck: @unchecked Sendable {
 }
 
 extension DataDirectory {
-    /// Gives the directory of a refused founder back: it holds nothing, and the next start may rejoin with it.
+    /// Removes the identity of a refused initial member, which has no data, so that the next start can rejoin.
     ///
-    /// The refusal stays in it. By the next start whoever gave it may be down, and two that lost their disks would
-    /// found an empty cluster.
+    /// The refusal is persisted. Otherwise, if the refusing member were down at the next start, two members that lost
+    /// their disks would bootstrap an empty cluster.
     func releaseIdentity(after refusal: BootstrapError, logger: Logger) {
         do throws(StorageError) {
             try removeIdentity(because: "\(refusal)")

@@ -1,15 +1,15 @@
 // Parallel.swift: blocking requests to several members at once, with one deadline.
-// Belongs here: the threads and the wait. Never here: what is asked.
-// A thread that misses the deadline is left behind; its own timeouts end it, or the end of the process does.
+// Belongs here: the threads and the wait. Never here: the requests.
+// A thread that misses the deadline is abandoned; it exits on its own timeout or with the process.
 
 internal import Machine
 internal import Storage
 internal import Synchronization
 
-/// Work on one thread each, whose results are collected.
+/// Runs each task on its own thread, and collects the results.
 package final class Parallel<Output: Sendable>: Sendable {
     private let slots = Mutex<[Output?]>([])
-    /// Held from a waiter's look at the results until it sleeps, so that it misses no signal.
+    /// Held from a waiter's check of the results until it sleeps, so that no wakeup is lost.
     private let monitor = Monitor()
     private let finished = MonitorCondition()
 
@@ -32,9 +32,9 @@ package final class Parallel<Output: Sendable>: Sendable {
         }
     }
 
-    /// Waits until all work is done, or until a moment of the monotonic clock, in nanoseconds.
+    /// Waits until all tasks are done or until `deadline`, in nanoseconds on the monotonic clock.
     ///
-    /// - Parameter follow: sees the results whenever there are new ones, and may start more work.
+    /// - Parameter follow: called whenever there are new results; may start more tasks.
     package func wait(until deadline: UInt64, follow: ([Output?]) -> Void = { _ in }) -> [Output?] {
         var seen = 0
         while MonotonicClock.nanoseconds < deadline {
@@ -52,7 +52,7 @@ package final class Parallel<Output: Sendable>: Sendable {
         return results
     }
 
-    /// The result for each input; nil where it came too late.
+    /// Runs `work` for all inputs in parallel; a result is nil if it missed the deadline.
     package static func map<Input: Sendable>(
         _ inputs: [Input], until deadline: UInt64, _ work: @escaping @Sendable (Input) -> Output
     ) -> [Output?] {

@@ -1,6 +1,5 @@
 // PeerRequests.swift: the requests that a new member or a command sends to peer URLs.
-// Belongs here: the requests and their authentication. Never here: connections (BootstrapClient.swift), when they are
-// sent.
+// Belongs here: the requests and their authentication. Never here: connections (BootstrapClient.swift), retries.
 
 internal import Calls
 package import Etcd
@@ -8,7 +7,6 @@ package import Member
 package import Settings
 internal import Storage
 
-/// Sends authenticated requests to members.
 package struct PeerRequests {
     let client: BootstrapClient
     let gate: JoinGate
@@ -17,9 +15,9 @@ package struct PeerRequests {
         (self.client, self.gate) = (client, gate)
     }
 
-    /// Who is there; nil if nobody answers.
+    /// Asks the process at `target` for its identity and state; nil if there is no response.
     ///
-    /// - Parameter failed: told why, with the URL.
+    /// - Parameter failed: called with the URL and the reason if there is no response.
     package func probe(at target: MemberSeeds.Target, failed: (String) -> Void)
         -> ParticipantResponse?
     {
@@ -28,7 +26,7 @@ package struct PeerRequests {
         return bytes.flatMap { ParticipantResponse(valid: $0) }
     }
 
-    /// Asks what not everybody may; nil if there is no answer.
+    /// Sends a request that is authenticated against the participant's challenge; nil if there is no response.
     package func sendRequest(
         _ kind: PeerFrame, _ content: [UInt8], at target: MemberSeeds.Target,
         _ participant: ParticipantResponse, failed: (String) -> Void = { _ in }
@@ -38,7 +36,7 @@ package struct PeerRequests {
             target.url, at: target.address, kind, request.encoded(), failed: failed)
     }
 
-    /// Asks for something that goes through the log.
+    /// Sends an authenticated request that the cluster executes through the Raft log.
     package func propose(
         _ kind: PeerFrame, _ content: some WireMessage, at target: MemberSeeds.Target,
         _ participant: ParticipantResponse

@@ -1,5 +1,5 @@
-// StatefulSet.swift: how many members Kubernetes is to run, as its API says.
-// Belongs here: one question, with what every pod has for it. Never here: what follows from the number.
+// StatefulSet.swift: reads the desired replica count from the Kubernetes API.
+// Belongs here: that request, with the pod's service account. Never here: acting on the count.
 // Source: Kubernetes, "Accessing the API from a Pod": two variables, and the files of the service account.
 
 package import Etcd
@@ -7,7 +7,7 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// The StatefulSet that this process' pod is of.
+/// The StatefulSet that this process's pod belongs to.
 package struct StatefulSet {
     package struct RequestError: Error {
         package let reason: String
@@ -15,19 +15,17 @@ package struct StatefulSet {
 
     private static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
-    /// What Kubernetes wants.
     package struct DesiredState {
         package let request: DeclareMembersRequest
-        /// Whether this pod stays.
+        /// Whether this pod's ordinal is within the desired range.
         package let keepsThisPod: Bool
     }
 
     private let target: ClientTarget
     private let name: String
-    /// The number in this pod's name.
     private let ordinal: Int64
 
-    /// Nil outside of Kubernetes, and in pods that have no number.
+    /// Nil outside Kubernetes, and in pods whose name has no ordinal.
     package static var current: StatefulSet? {
         guard let host = ServiceManager.variable("KUBERNETES_SERVICE_HOST"),
             let port = ServiceManager.variable("KUBERNETES_SERVICE_PORT").flatMap({ Int($0) }),
@@ -42,7 +40,7 @@ package struct StatefulSet {
             ordinal: ordinal)
     }
 
-    /// What it says now; nil if all pods are to stop, which says nothing of members.
+    /// Fetches the desired state; nil if the StatefulSet is deleted or scaled to zero, which must not remove members.
     package func desiredState() throws(RequestError) -> DesiredState? {
         let (namespace, token) = (try Self.file("namespace"), try Self.file("token"))
         let response: HTTPClient.Response
@@ -71,10 +69,10 @@ package struct StatefulSet {
                 throw .truncated
             }
             guard replicas > 0, object["metadata"]?["deletionTimestamp"] == nil else { return nil }
-            // The API server refuses negative numbers, and greater ones than 32 bits.
+            // The API server only accepts non-negative 32-bit ordinals.
             let start = object["spec"]?["ordinals"]?["start"]?.integer ?? 0
             let first = min(max(start, 0), Int64(Int32.max))
-            // Later objects have greater versions; a number by convention.
+            // By convention, `resourceVersion` is a number that increases with each update.
             let version = object["metadata"]?["resourceVersion"]?.text.flatMap { Int64($0) } ?? 0
             return DesiredState(
                 request: .with {

@@ -1,7 +1,6 @@
-// StatefulSetWatch.swift: the leader's pod looks how many members its StatefulSet is to have.
-// Belongs here: when it looks. Never here: the question (StatefulSet.swift), what follows (Replica+ScaleDown.swift).
-// Why: the preStop hook of a pod that died with its machine never ran, and scaling up has to be known before others
-// join.
+// StatefulSetWatch.swift: the leader polls the replica count of its StatefulSet.
+// Belongs here: polling. Never here: the request (StatefulSet.swift), removing members (Replica+ScaleDown.swift).
+// Why: a pod on a failed host never runs its preStop hook, and a scale-up must be known before new members join.
 
 internal import Etcd
 internal import Logging
@@ -10,7 +9,7 @@ internal import Member
 internal import Settings
 internal import Storage
 
-/// Tells the cluster what Kubernetes wants; a thread of its own, for the API server may be slow.
+/// Reports the desired replica count to the cluster, on its own thread because the API server may be slow.
 final class StatefulSetWatch: Sendable {
     private let set: StatefulSet
     private let ownID: UInt64
@@ -21,7 +20,7 @@ final class StatefulSetWatch: Sendable {
 
     private static let pollNanoseconds: UInt64 = 10_000_000_000
 
-    /// Nil where Kubernetes has no say.
+    /// Nil without `--martlet-members`, or outside a StatefulSet.
     init?(
         _ configuration: Configuration, of identity: Identity, status: SharedStatus,
         inbox: ReplicaInbox, logger: Logger
@@ -42,7 +41,7 @@ final class StatefulSetWatch: Sendable {
                 do throws(StatefulSet.RequestError) {
                     guard var desired = try set.desiredState()?.request else { continue }
                     desired.isCurrent = true
-                    // Each leader says it once, and again when it changes.
+                    // Submit the count once per term, and again when it changes.
                     let term = status.term
                     guard declared?.request != desired || declared?.term != term else { continue }
                     var request = [
@@ -63,6 +62,6 @@ final class StatefulSetWatch: Sendable {
         }
     }
 
-    /// Has it end; nobody waits for the API server.
+    /// Signals the thread to exit without joining it, because it may be waiting for the API server.
     func stop() { stopping.trigger() }
 }

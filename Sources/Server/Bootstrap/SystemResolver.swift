@@ -1,5 +1,5 @@
-// SystemResolver.swift: names looked up by the C library, as resolv.conf, hosts and nsswitch.conf have it.
-// Belongs here: asking, and the time that it may take. Never here: what the answers are for (ClusterDiscovery.swift).
+// SystemResolver.swift: name lookups through the C library, which follows resolv.conf, hosts and nsswitch.conf.
+// Belongs here: the lookups and their deadline. Never here: using the results (ClusterDiscovery.swift).
 
 internal import CResolver
 internal import Glibc
@@ -7,11 +7,11 @@ internal import Machine
 package import Settings
 internal import Storage
 
-/// Asks the system's name servers; blocks, so only for the thread that starts the process.
+/// Queries the system's name servers; blocks, so it must not be used on an event loop.
 package struct SystemResolver: NameService {
-    /// After this long no further question is asked; the C library bounds each one by some seconds.
+    /// No lookup starts after this time; the C library limits each lookup to a few seconds.
     private static let timeoutNanoseconds: UInt64 = 30_000_000_000
-    /// The longest message that DNS has.
+    /// The maximum size of a DNS message.
     private static let responseBytesMax = 65_535
 
     private let deadline: UInt64
@@ -53,7 +53,7 @@ package struct SystemResolver: NameService {
         guard MonotonicClock.nanoseconds < deadline else { throw .timedOut }
     }
 
-    /// The address as numbers; nil if it is of a kind that has none.
+    /// The address in numeric form; nil if its family has no such form.
     private static func text(_ entry: addrinfo) -> String? {
         var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
         let status = getnameinfo(

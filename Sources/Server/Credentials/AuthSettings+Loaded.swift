@@ -1,6 +1,6 @@
-// AuthSettings+Loaded.swift: the settings of auth, with the keys they name.
-// Belongs here: from paths to keys. Never here: the flags (Settings), signatures (JWTMethod.swift), noticing
-// changed files (JWTKeySource.swift).
+// AuthSettings+Loaded.swift: builds the auth settings from the configuration, and loads the JWT keys.
+// Belongs here: reading key files. Never here: the flags (Settings), signatures (JWTMethod.swift), detecting changed
+// files (JWTKeySource.swift).
 
 internal import Etcd
 internal import Logging
@@ -11,7 +11,7 @@ internal import Settings
 internal import Storage
 
 extension AuthSettings {
-    /// Loads the keys that `--auth-token` names; they follow their files from then on.
+    /// Loads the keys that `--auth-token` names; the keys are reloaded whenever their files change.
     init(_ configuration: Configuration, _ logger: Logger) throws(ConfigurationError) {
         self.init()
         tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
@@ -33,7 +33,7 @@ extension AuthSettings {
 }
 
 extension JWTSetting {
-    /// Reads the keys and tries them.
+    /// Reads the keys, and checks that the public key matches the private key.
     func keys() throws(ConfigurationError) -> JWTKeys {
         guard method.family != .hmac else {
             let secret = try ConfigurationFile.readBytes(privateKeyFile)
@@ -49,7 +49,7 @@ extension JWTSetting {
         } else {
             verifying = try key(publicKeyFile, isPrivate: false, "public")
         }
-        // Else nobody could ever use what they get here.
+        // With a mismatched pair, this member would issue tokens that it cannot verify.
         if let signing {
             let message = Array("a pair of keys".utf8)
             guard let signature = signing.sign(message),

@@ -1,4 +1,4 @@
-// Configuration+Certificates.swift: the dates of a member's certificates, and whether they fit its URLs.
+// Configuration+Certificates.swift: the validity periods of a member's certificates, and whether they match its URLs.
 // Belongs here: reading the configured files. Never here: loading them for TLS (Transport), self-signed ones
 // (OwnCertificates.swift).
 
@@ -7,7 +7,7 @@ package import Settings
 package import Transport
 
 extension Configuration {
-    /// The files of TLS, so that a change of any of them can be noticed.
+    /// All configured TLS files, for detecting changes to them.
     package var tlsFiles: [String] {
         [
             certFile, keyFile, trustedCAFile, clientCRLFile, peerTLS.certFile, peerTLS.keyFile,
@@ -15,7 +15,7 @@ extension Configuration {
         ].filter { !$0.isEmpty }
     }
 
-    /// The certificates that others verify, and the CAs; files that cannot be read are left out.
+    /// Describes the CAs and the certificates that clients and peers verify; unreadable files are skipped.
     package func certificateReports() -> [CertificateReport] {
         var uses: [(use: String, file: String, urls: [EndpointURL])] = []
         let listening = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs
@@ -32,7 +32,7 @@ extension Configuration {
         return uses.filter { !$0.file.isEmpty }.compactMap { use, file, urls in
             do throws(TransportError) {
                 let all = try Certificate.all(in: file)
-                // A file of CAs may keep an old one beside its successor.
+                // During a rotation, a CA file may hold both the old and the new CA.
                 let newest = use.hasSuffix("-ca") ? all.max { $0.notAfter < $1.notAfter } : nil
                 return CertificateReport(newest ?? all[0], use: use, file: file, urls: urls)
             } catch {
@@ -45,7 +45,7 @@ extension Configuration {
 extension CertificateReport {
     private static let hostsMax = 20
 
-    /// - Parameter urls: where others expect the certificate.
+    /// - Parameter urls: the advertised URLs, whose hosts the certificate must cover.
     package init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
         let mismatched = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
         self.init(
@@ -54,7 +54,7 @@ extension CertificateReport {
             mismatchedURLs: mismatched.map(\.description))
     }
 
-    /// Why others reject it at its own URLs; nil if it fits them.
+    /// Explains which advertised URLs the certificate does not cover; nil if it covers all of them.
     package var hostMismatchText: String? {
         guard !mismatchedURLs.isEmpty else { return nil }
         let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")

@@ -1,9 +1,9 @@
-// JWTKeySource.swift: the keys of --auth-token, read again when their files change.
-// Belongs here: noticing changed files. Never here: reading keys (AuthSettings+Loaded.swift), tokens (Member/Auth).
-// Like certificates (Transport/TLS/TLSContextSource.swift): looked at when they are asked for, at most once a second.
-// Unlike a certificate, any part of an HMAC secret is a secret too. So files that change are read only once they have
-// not changed for a second, and keys that can't be used leave the old ones in place. Only a rename is safe from a
-// writer who pauses for longer.
+// JWTKeySource.swift: the keys of --auth-token, reloaded when their files change.
+// Belongs here: detecting changes. Never here: reading keys (AuthSettings+Loaded.swift), tokens (Member/Auth).
+// As with certificates (Transport/TLS/TLSContextSource.swift), the files are checked on use, at most once a second. A
+// half-written HMAC secret would parse as a valid key, so changed files are read only after they have been stable for a
+// second. If the new keys are unusable, the old keys stay in use. A writer that may pause for longer than a second must
+// replace the file by renaming.
 
 internal import Logging
 internal import Member
@@ -11,12 +11,12 @@ internal import Settings
 internal import Synchronization
 internal import Transport
 
-/// The keys of now; any thread may ask.
+/// Provides the current JWT keys; thread-safe.
 final class JWTKeySource: Sendable {
     private struct State {
         var keys: JWTKeys
         var stamps: [FileStamp]
-        /// What the last look has seen, if it was new and not yet settled.
+        /// The stamps from the previous check, if the files had changed too recently to be read.
         var unsettled: [FileStamp]?
         var checkedNanoseconds: UInt64 = 0
     }
@@ -27,9 +27,7 @@ final class JWTKeySource: Sendable {
     private let fileClock: @Sendable () -> FileStamp.Time
     private let state: Mutex<State>
 
-    /// Reads the keys for the first time.
-    ///
-    /// - Parameter fileClock: what says how long ago a file has changed.
+    /// - Parameter fileClock: the clock against which the files' modification times are compared.
     init(
         _ setting: JWTSetting, _ logger: Logger,
         fileClock: @escaping @Sendable () -> FileStamp.Time = { FileStamp.now }
@@ -41,7 +39,7 @@ final class JWTKeySource: Sendable {
         state = Mutex(State(keys: try setting.keys(), stamps: stamps))
     }
 
-    /// The keys at a time of the monotonic clock.
+    /// Returns the keys, after reloading them if needed; `now` is monotonic time in nanoseconds.
     func current(at now: UInt64) -> JWTKeys {
         state.withLock { state in
             guard now >= state.checkedNanoseconds + Self.checkNanoseconds else { return state.keys }
@@ -50,14 +48,14 @@ final class JWTKeySource: Sendable {
             let former = state.unsettled
             state.unsettled = nil
             guard stamps != state.stamps else { return state.keys }
-            // The first look after a long time must not be the one that still takes tokens of the old keys. Where the
-            // clock does not tell, a second look does.
+            // Reload at once if the change is old enough, so that the first check after an idle period does not accept
+            // tokens of the old keys. Otherwise wait until two consecutive checks see the same stamps.
             guard stamps == former || stamps.allSatisfy(\.isSettled) else {
                 state.unsettled = stamps
                 return state.keys
             }
             let result = read()
-            // Written while they were read: they are looked at again.
+            // If the files changed during the read, retry at a later check.
             guard Self.stamps(setting, at: fileClock()) == stamps else { return state.keys }
             state.stamps = stamps
             switch result {

@@ -1,5 +1,5 @@
-// OwnCertificates.swift: the certificates of --auto-tls and --peer-auto-tls, and those given that run out.
-// Belongs here: which are needed, for which names, and where they lie. Never here: making one, reading one
+// OwnCertificates.swift: self-signed certificates for --auto-tls and --peer-auto-tls, and expiry warnings.
+// Belongs here: which certificates are needed, their hosts and paths. Never here: generating or parsing them
 // (Transport). Source: etcd: DATA-DIR/fixtures/client and DATA-DIR/fixtures/peer.
 
 internal import Etcd
@@ -10,8 +10,7 @@ internal import Storage
 internal import Transport
 
 extension Configuration {
-    /// Makes the certificates that were asked for and not given, and fills in their files; of those given it tells
-    /// which run out.
+    /// Warns about the configured certificates, then creates any requested self-signed ones and sets their paths.
     mutating func makeCertificates(
         in directory: DataDirectory, logger: Logger
     ) throws(NodeError) {
@@ -30,7 +29,7 @@ extension Configuration {
         }
     }
 
-    /// Warns of certificates given that others refuse, or soon will: a client only says that its handshake failed.
+    /// Warns about expiring or mismatched certificates, since clients would only report a failed handshake.
     private func warnOfExpiry(_ logger: Logger) {
         var files: [String] = []
         for file in [certFile, peerTLS.certFile, peerTLS.outgoingCertFile]
@@ -50,7 +49,7 @@ extension Configuration {
     ) throws(NodeError) -> SelfSignedCertificate {
         var hosts = ["localhost", "127.0.0.1"]
         for url in urls where !url.scheme.isUnix && !hosts.contains(url.host) {
-            // A zone has no place in a certificate.
+            // Strip the IPv6 zone, which a certificate cannot contain.
             hosts.append(String(url.host.prefix { $0 != "%" }))
         }
         do throws(TransportError) {
@@ -68,7 +67,7 @@ extension Configuration {
 }
 
 extension DataDirectory {
-    /// The directory of the certificates of a kind, made if need be.
+    /// Returns the directory for the "client" or "peer" certificate, creating it if needed.
     fileprivate func makeFixtures(_ kind: String) throws(TransportError) -> String {
         let path = "\(root)/fixtures/\(kind)"
         do {

@@ -1,13 +1,13 @@
-// PeerTLSSettings+Loaded.swift: the settings of TLS between members, as Transport takes them.
+// PeerTLSSettings+Loaded.swift: converts the peer TLS settings to Transport's configuration.
 // Belongs here: the mapping. Never here: what the settings mean (Settings, Transport/Peer).
 
 package import Settings
 package import Transport
 
 extension Configuration {
-    /// Loads the certificates between members; nil if none are set.
+    /// Loads the peer certificates; nil if peer TLS is not configured.
     ///
-    /// Members speak TLS 1.3 to each other unless `--tls-max-version` forbids it.
+    /// Peers use TLS 1.3 unless `--tls-max-version` forbids it.
     package func loadedPeerTLS(
         report: @escaping @Sendable (PeerEvent) -> Void
     ) throws(TransportError) -> PeerTLS? {
@@ -33,7 +33,6 @@ extension Configuration {
 }
 
 extension TLSVersionSetting {
-    /// The version as Transport names it.
     var transportVersion: TLSVersion {
         switch self {
         case .tls12: .tls12

@@ -1,6 +1,6 @@
-// Gateway.swift: JSON over HTTP in front of the gRPC services: requests into their wire form.
-// Belongs here: paths, headers, bodies and frames into messages. Never here: handlers: a message goes
-// where the same message of gRPC goes, and meets the same checks.
+// Gateway.swift: the JSON gateway, which converts HTTP requests to protobuf messages for the gRPC services.
+// Belongs here: decoding paths, headers, bodies and WebSocket frames. Never here: handlers; a converted message takes
+// the same path and passes the same checks as a gRPC message.
 // Source: etcd.io/docs, "Why gRPC gateway"; protobuf's JSON mapping; Rules.md G10-G12, A13.
 
 internal import Calls
@@ -17,18 +17,18 @@ final class Gateway {
     private let messageBytesMax: Int
     private let context: Services.LoopContext
 
-    /// - Parameter messageBytesMax: the greatest request in its wire form, as for gRPC.
+    /// - Parameter messageBytesMax: the maximum size of a request as protobuf, the same limit as for gRPC.
     init(calls: CallRunner, context: Services.LoopContext, messageBytesMax: Int) {
         self.calls = calls
         (self.context, environment) = (context, context.environment)
         self.messageBytesMax = messageBytesMax
     }
 
-    /// Serves a request, whose path is the gateway's.
+    /// Serves a request for one of the gateway's paths.
     ///
     /// - Parameters:
-    ///   - headers: what every answer on this port carries.
-    ///   - acceptsCookie: whether `--cors` names the page's origin.
+    ///   - headers: added to every response on this port.
+    ///   - acceptsCookie: whether `--cors` explicitly lists the request's origin.
     func open(
         _ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)],
         acceptsCookie: Bool
@@ -71,7 +71,7 @@ final class Gateway {
         advance(session)
     }
 
-    /// The answer to a request whose body is larger than that of any message.
+    /// The response to a request whose body exceeds the size limit.
     func tooLargeResponse(headers: [(String, String)]) -> HTTPResponse {
         let text = "grpc: received message larger than max (\(messageBytesMax))"
         return Self.refusal(RPCStatus(.resourceExhausted, text), headers)
@@ -86,13 +86,13 @@ final class Gateway {
             body: GatewayStatus.body(status))
     }
 
-    // MARK: what the transport tells
+    // MARK: transport events
 
-    /// A message came over a WebSocket.
+    /// Handles a WebSocket message.
     func received(_ stream: HTTPStream, _ message: [UInt8]) {
         guard let session = stream.context as? GatewaySession else { return }
         session.add(message)
-        // Else the other connections have their turn first.
+        // If delivery is already scheduled, let other connections run first.
         if !session.isScheduled { advance(session) }
         charge(session)
         if session.waitingBytes > Gateway.waitingBytesMax { session.call.isThrottled = true }
@@ -101,10 +101,11 @@ final class Gateway {
     func halfClosed(_ stream: HTTPStream) {
         guard let session = stream.context as? GatewaySession else { return }
         guard stream.isWebSocket else {
-            // The keepalives of a body have an end. etcd ends all calls, also those that will soon be answered.
+            // Cancel only calls that could run forever; a body holds a finite number of keepalives. etcd cancels all
+            // calls here, even those that are about to complete.
             let method = session.call.method
             guard method.isLongLived, method != .leaseKeepAlive else {
-                // The client may be gone: nobody else should wait for long behind what it has asked.
+                // The client may be gone, so limit how long its request can hold up other clients.
                 return setTimeout(session, milliseconds: Self.halfClosedMillisecondsMax)
             }
             return end(session.call, RPCStatus(.cancelled, "context canceled"))
@@ -135,7 +136,7 @@ final class Gateway {
 
     // MARK: messages
 
-    /// Hands messages to the service until it, or the client, has to catch up.
+    /// Delivers messages to the service until the service pauses or the client falls behind in reading.
     private func advance(_ session: GatewaySession) {
         deliverMessages(session)
         charge(session)
@@ -180,7 +181,7 @@ final class Gateway {
     private func halfClose(_ session: GatewaySession) {
         session.isHalfClosed = true
         let call = session.call
-        // A body is complete from the start: a watch stays open whatever it cancels, as in etcd.
+        // An HTTP body is complete from the start, so a watch ignores the half-close and stays open, as in etcd.
         guard call.isOpen, call.method.kind != .unary, call.method != .watch else { return }
         calls.halfClosed(call.work)
     }
@@ -200,14 +201,13 @@ final class Gateway {
         }
     }
 
-    /// Ends the call when its time is over.
     private func setTimeout(_ session: GatewaySession, nanoseconds: UInt64) {
         let milliseconds = nanoseconds / 1_000_000 + (nanoseconds % 1_000_000 == 0 ? 0 : 1)
         session.call.expires = environment.now.advanced(milliseconds: milliseconds)
         setTimeout(session, milliseconds: milliseconds)
     }
 
-    /// A timer stays when its call has ended: so none lasts long.
+    /// Fails the call after a delay, using short timers because a timer is not canceled when its call finishes.
     private func setTimeout(_ session: GatewaySession, milliseconds: UInt64) {
         let step = min(milliseconds, Self.timerMillisecondsMax)
         environment.after(milliseconds: step) { [weak self, weak session] in
@@ -219,14 +219,14 @@ final class Gateway {
         }
     }
 
-    /// Ends a call by the gateway's own decision; the service is told.
+    /// Finishes a call from the gateway's side, and cancels the service's work on it.
     private func end(_ call: GatewayCall, _ status: RPCStatus) {
         let work = call.work
         call.finish(status)
         calls.canceled(work)
     }
 
-    /// The metadata that gRPC would carry: `Authorization` as it is, and `Grpc-Metadata-NAME`.
+    /// Builds gRPC metadata from the `Authorization` and `Grpc-Metadata-NAME` headers.
     static func metadata(
         _ request: HTTPRequest, isWebSocket: Bool, acceptsCookie: Bool
     ) -> CallMetadata {
@@ -241,11 +241,10 @@ final class Gateway {
         return metadata
     }
 
-    /// What a page logs in with, for browsers let it set no header with a WebSocket: the cookie `token`, or
-    /// `Sec-WebSocket-Protocol: Bearer, TOKEN`.
+    /// Returns the token from the cookie `token` or from `Sec-WebSocket-Protocol: Bearer, TOKEN`.
     ///
-    /// A browser sends the cookie for every page that its user visits, whoever made that: so it counts only for those
-    /// that the operator has named.
+    /// Browsers cannot set other headers on a WebSocket. They send the cookie on behalf of any site that the user
+    /// visits, so the cookie is accepted only from origins that the operator has listed.
     private static func browserToken(_ request: HTTPRequest, acceptsCookie: Bool) -> String? {
         let cookies = acceptsCookie ? request.header("cookie") : nil
         for cookie in (cookies ?? "").split(separator: ";") {
@@ -258,22 +257,22 @@ final class Gateway {
     }
 
     private static let timerMillisecondsMax: UInt64 = 5_000
-    /// How long a client that sends no more waits for its answer.
+    /// How long a call may keep running after its client has half-closed the connection.
     private static let halfClosedMillisecondsMax: UInt64 = 10_000
-    /// Messages handed over before other calls of the loop have their turn.
+    /// Maximum messages that one call delivers before yielding to other calls on the event loop.
     private static let messagesPerTurn = 64
-    /// Unsent bytes of a call above which no more of its messages are taken.
+    /// A call's messages are not delivered while more than this many response bytes are unsent.
     private static let bufferedBytesMax = 1 << 20
-    /// Bytes of messages over a WebSocket that may wait for the service.
+    /// Reading from a WebSocket pauses while more than this many bytes wait for the service.
     private static let waitingBytesMax = 1 << 20
 }
 
-/// The messages of one call that have come and not been handed over.
+/// The messages of one call that have been received but not yet delivered to the service.
 private final class GatewaySession {
     let call: GatewayCall
-    /// Whether nothing more will come.
+    /// Whether the client has sent its last message.
     var isComplete = false
-    /// Whether the service knows that.
+    /// Whether the last message has been delivered to the service.
     var isHalfClosed = false
     var isScheduled = false
     var charge: MemoryCharge?
@@ -283,7 +282,7 @@ private final class GatewaySession {
     private var source: MessageFromJSON?
     private var hasMessage = false
 
-    /// What a message costs besides its bytes: empty ones must not be free.
+    /// Bytes charged per message in addition to its size, so that empty messages count toward the limit.
     private static let messageCost = 64
 
     init(call: GatewayCall) {
@@ -291,14 +290,14 @@ private final class GatewaySession {
     }
 
     func add(_ bytes: [UInt8]) {
-        // Only streams have more than one.
+        // Only bidirectional streams accept more than one message.
         guard call.method.kind == .bidi || !hasMessage else { return }
         hasMessage = true
         waiting.append(bytes)
         waitingBytes += bytes.count + Self.messageCost
     }
 
-    /// The next message in its wire form; nil if there is none now.
+    /// Returns the next message as protobuf; nil if none is waiting.
     func next() throws(JSONError) -> [UInt8]? {
         while true {
             if source == nil {

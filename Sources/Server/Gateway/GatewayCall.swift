@@ -1,7 +1,7 @@
-// GatewayCall.swift: a call that came as JSON over HTTP, as the services see any call.
-// Belongs here: answers into JSON, and the end. Never here: requests (Gateway.swift), services.
-// Source: etcd's gateway, as 3.5.16 answers: one object for a unary call, a line
-// {"result":...} for each message of a stream, {"error":...} as the last line of one that failed.
+// GatewayCall.swift: adapts a JSON gateway call to the call interface that the services use.
+// Belongs here: encoding responses as JSON, and finishing the call. Never here: requests (Gateway.swift), services.
+// Source: the gateway of etcd 3.5.16: one object for a unary call, a line {"result":...} for each message of a stream,
+// and {"error":...} as the last line of a failed stream.
 
 internal import Calls
 internal import Etcd
@@ -15,8 +15,7 @@ final class GatewayCall: ClientCall {
     let startNanoseconds: Int64
     let remoteAddress: String
     let certificateCommonName: String?
-    /// The name in a client's certificate is no part of it: it is the HTTP client's, and the gateway asks for
-    /// many (A13).
+    /// Excludes the certificate's common name, because an HTTP client may act for many users (A13).
     let credentials: Credentials
     let load: ConnectionLoad?
     var expires: Tick?
@@ -28,37 +27,37 @@ final class GatewayCall: ClientCall {
     private(set) var finalStatus: RPCStatus?
     let method: Method
     let route: GatewayRoute
-    /// What the service keeps of the call.
+    /// The service's state for this call.
     var work = CallWork.none
-    /// Counts the bytes of its messages, as Transport does for gRPC.
+    /// Counters for the bytes of the call's messages, as Transport has for gRPC.
     var traffic: (received: Counter, sent: Counter)?
-    /// Called once, with the code the call ended with.
+    /// Called once, with the call's final status code.
     var finished: ((GRPCCode) -> Void)?
     /// Called for each message of a stream.
     var sent: (() -> Void)?
-    /// Called when the service takes messages again.
+    /// Called when the service resumes receiving.
     var resumed: (() -> Void)?
     private(set) var isOpen = true
-    /// Whether the service wants no more messages for now.
+    /// Whether the service has paused receiving.
     private(set) var isPaused = false {
         didSet { if isPaused != oldValue { updateReading() } }
     }
-    /// Whether the gateway wants no more, because too many wait.
+    /// Whether the gateway has paused reading because too many messages are queued.
     var isThrottled = false {
         didSet { if isThrottled != oldValue { updateReading() } }
     }
 
     private let stream: HTTPStream
     private let headers: [(String, String)]
-    /// The answer of a unary call, until the call ends.
+    /// The response of a unary call, held until the call finishes.
     private var response: [UInt8] = []
-    /// A message that the service gives in parts.
+    /// The converter for a message that the service is sending in parts.
     private var parts: MessageToJSON?
     private var partBytesLeft = 0
 
     /// - Parameters:
-    ///   - headers: what every answer on this port carries.
-    ///   - now: the time in nanoseconds.
+    ///   - headers: added to every response on this port.
+    ///   - now: monotonic time in nanoseconds.
     init(
         _ stream: HTTPStream, method: Method, route: GatewayRoute, peer: PeerInfo,
         credentials: Credentials, headers: [(String, String)], now: Int64
@@ -78,7 +77,6 @@ final class GatewayCall: ClientCall {
 
     var bufferedBytes: Int { stream.bufferedBytes }
 
-    /// Counts a message that is handed to the service.
     func count(received bytes: Int) {
         receivedBytes += bytes
         traffic?.received.increment(by: UInt64(bytes))
@@ -110,7 +108,7 @@ final class GatewayCall: ClientCall {
         }
     }
 
-    // A long answer leaves as it is read from the store; an error then breaks the connection off.
+    // A large response is streamed as it is read from the store, so a later error has to abort the connection.
     func beginMessage(length: Int) {
         guard isOpen else { return }
         parts = MessageToJSON(route.response)
@@ -123,7 +121,7 @@ final class GatewayCall: ClientCall {
         guard isOpen else { return }
         count(sent: bytes.count)
         partBytesLeft -= bytes.count
-        // The message of a unary call ends with the call.
+        // For a unary call, `conclude` completes the message.
         let isLast = partBytesLeft == 0 && !isUnary
         var text: [UInt8] = []
         do throws(WireError) {
@@ -197,7 +195,7 @@ final class GatewayCall: ClientCall {
         stream.begin(status: 200, headers: Self.headers(headers))
     }
 
-    /// What answers of the gateway carry besides what all on this port do.
+    /// Returns the gateway's own response headers, followed by `others`.
     static func headers(_ others: [(String, String)]) -> [(String, String)] {
         [
             ("content-type", "application/json"),
@@ -205,7 +203,7 @@ final class GatewayCall: ClientCall {
         ] + others
     }
 
-    /// The client is gone: nothing can be said any more.
+    /// Cancels the call without a response, because the client has disconnected.
     func abandon() {
         guard isOpen else { return }
         isOpen = false
@@ -216,7 +214,6 @@ final class GatewayCall: ClientCall {
         finished = nil
     }
 
-    /// Reads from the client only if neither the service nor the gateway has enough.
     private func updateReading() {
         if isPaused || isThrottled { stream.pauseReceiving() } else { stream.resumeReceiving() }
     }

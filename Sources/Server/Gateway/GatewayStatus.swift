@@ -1,13 +1,12 @@
-// GatewayStatus.swift: a gRPC status as HTTP shows it.
-// Belongs here: status numbers and bodies. Never here: when an error occurs (the services).
-// Source: google.rpc.Code's HTTP mapping; the bodies of etcd 3.4 and 3.5 ("error" with the text,
-// "grpc_code" in streams) and of 3.6 ("code", "message") in one: clients of either read them.
+// GatewayStatus.swift: maps gRPC statuses to HTTP responses.
+// Belongs here: status codes and error bodies. Never here: when an error occurs (the services).
+// Source: google.rpc.Code's HTTP mapping. Bodies combine the fields of etcd 3.4 and 3.5 ("error" with the text,
+// "grpc_code" in streams) with those of 3.6 ("code", "message"), so that clients of each version can read them.
 
 internal import Calls
 internal import Etcd
 
 enum GatewayStatus {
-    /// The HTTP status of a code.
     static func http(_ code: GRPCCode) -> Int {
         switch code {
         case .ok: 200
@@ -25,13 +24,13 @@ enum GatewayStatus {
         }
     }
 
-    /// The body of a call that failed.
+    /// The response body of a failed unary call.
     static func body(_ status: RPCStatus) -> [UInt8] {
         let text = JSONText.quoted(status.message)
         return Array(#"{"error":\#(text),"code":\#(status.code.rawValue),"message":\#(text)}"#.utf8)
     }
 
-    /// The name of an HTTP status that `http` gives, as Go has it; for 499, where it has none, nginx's.
+    /// Go's reason phrase for an HTTP status; Go has none for 499, so nginx's is used.
     private static func httpName(_ status: Int) -> String {
         switch status {
         case 200: "OK"
@@ -51,7 +50,7 @@ enum GatewayStatus {
 
     /// The last line of a stream that failed.
     ///
-    /// There are clients that stop working where `http_status` is missing: lua-resty-etcd is one.
+    /// Some clients, such as lua-resty-etcd, fail if `http_status` is missing.
     static func line(_ status: RPCStatus) -> [UInt8] {
         let text = JSONText.quoted(status.message)
         let code = status.code.rawValue

@@ -1,10 +1,10 @@
-// DiscoveryEndpoints.swift: a discovery service for initial members of other clusters, on the client port.
-// Belongs here: which requests it takes, and its bounds. Never here: keys and watches of API v2 (V2Exchange.swift).
-// Source: the public service's protocol: GET /new?size=3 answers with the URL of a token; below it are _config/size and
-// one key a member. They lie in the tree of API v2, in /_etcd/registry, as there.
+// DiscoveryEndpoints.swift: a discovery service on the client port, for bootstrapping other clusters.
+// Belongs here: the accepted requests and their limits. Never here: keys and watches of API v2 (V2Exchange.swift).
+// Source: the public service's protocol: GET /new?size=3 returns the URL of a token, which holds _config/size and one
+// key per member. As in that service, tokens are stored in the API v2 tree under /_etcd/registry.
 //
-// Whoever knows a token may read and add below it; nobody may change or remove, and nothing else can be reached. Where
-// users are checked, a new token takes one; initial members have none to show.
+// A client that knows a token may read and add keys under it, but cannot change or delete them, or reach other keys.
+// With authentication enabled, only creating a token needs a user, because initial members have no credentials.
 
 internal import Calls
 internal import Etcd
@@ -12,26 +12,26 @@ internal import Member
 internal import Services
 internal import Transport
 
-/// Serves tokens on one event loop.
+/// Serves discovery requests on one event loop.
 final class DiscoveryEndpoints {
     private let router: RequestRouter
     private let statistics: V2Statistics
     private let observer: CallObserver
     private let logins: V2Logins
-    /// Has tokens end where API v2 is not served, which does so itself.
+    /// Expires tokens when API v2 is disabled; otherwise `V2Endpoints` expires them.
     private let ticker: V2Ticker?
 
-    /// Founders of a cluster; more make it slower, not safer.
+    /// The allowed number of initial members; a larger cluster is slower but no safer.
     private static let sizeRange = 1...9
     private static let defaultSize = 3
-    /// Tokens that live at a time.
+    /// Maximum number of live tokens.
     private static let tokensMax = 1000
-    /// Members that may register with a token, most of them too late.
+    /// Maximum registrations per token, including those beyond the requested cluster size.
     private static let registrationsMax = 100
     private static let registrationBytesMax = 16 << 10
-    /// A day: who has not founded by then asks for a new one.
+    /// One day; a cluster that has not bootstrapped by then needs a new token.
     private static let tokenTTLSeconds: Int64 = 86_400
-    /// A token that ends sooner takes nobody: what is written behind its end would live for ever.
+    /// A token with less time left refuses registrations, because a key written after its expiry would never expire.
     private static let remainingSecondsMin: Int64 = 60
 
     init(router: RequestRouter, statistics: V2Statistics, observer: CallObserver, expiresKeys: Bool) {
@@ -43,23 +43,20 @@ final class DiscoveryEndpoints {
         ticker?.run()
     }
 
-    /// Whether a path is one of this service: /new, or that of a token.
+    /// Whether a path is /new or begins with a token.
     static func owns(_ path: String) -> Bool {
         path == "/new" || token(of: path) != nil
     }
 
-    /// The token that a path begins with.
     private static func token(of path: String) -> V2Token? {
         path.hasPrefix("/")
             ? V2Token(path.utf8.dropFirst().prefix { $0 != UInt8(ascii: "/") }) : nil
     }
 
-    /// Serves a request, whose path is one of these.
-    ///
-    /// - Parameter headers: what every answer on this port carries.
+    /// - Parameter headers: added to every response on this port.
     func open(_ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)]) {
         let token = Self.token(of: request.path)
-        // A token is a secret, which no log has.
+        // A token is a secret, so requests that contain one are not logged.
         let exchange = V2Exchange(
             request, stream, router: router, statistics: statistics, headers: headers,
             observer: token == nil ? observer : nil)
@@ -75,19 +72,19 @@ final class DiscoveryEndpoints {
         }
     }
 
-    /// Whether what follows a token may be read: nothing that leads elsewhere.
+    /// Whether the path after a token may be read; the allowlist prevents path traversal.
     private static func isReadable(_ name: Substring) -> Bool {
         ["", "/", "/_config", "/_config/size"].contains(name) || isMember(name)
     }
 
-    /// Whether what follows a token is the id of a member.
+    /// Whether the path after a token is a member ID.
     private static func isMember(_ name: Substring) -> Bool {
         name.hasPrefix("/") && V2Token.isMember(Array(name.utf8.dropFirst()))
     }
 
     // MARK: /new
 
-    /// Goes on if nobody is checked, or if the client is somebody: what he may do is then held against the paths.
+    /// Calls `next` if authentication is disabled or succeeds; permissions are checked later, for each path.
     private func admit(_ exchange: V2Exchange, _ next: @escaping (V2Client) -> Void) {
         exchange.admit(
             by: logins, isPublic: false,
@@ -149,7 +146,7 @@ final class DiscoveryEndpoints {
         return command
     }
 
-    /// Carries a command out, and goes on if it was not refused.
+    /// Executes a command, and calls `next` if it succeeds; otherwise responds with the error.
     private func change(
         _ exchange: V2Exchange, _ command: V2Command, _ client: V2Client,
         _ next: @escaping () -> Void
@@ -173,7 +170,8 @@ final class DiscoveryEndpoints {
         do throws(V2Error) {
             let request = try V2KeysRequest(exchange.request, path: Array(path.utf8))
             guard case .watch = request else { return exchange.run(request, by: client) }
-            // Nobody waits, and has the kept events looked through, for a token that he made up.
+            // Check that the token exists, so that a made-up token cannot hold a watch or cause a scan of the event
+            // history.
             list(exchange, token.path, client) { directory in
                 guard directory != nil else {
                     return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)"))
@@ -208,7 +206,7 @@ final class DiscoveryEndpoints {
             var command = Self.createCommand(V2Path(.keys, path.utf8))
             command.value = given
             (exchange.keys, exchange.client) = (.change(command), client)
-            // The check above only saves a write; the leader's is the one that holds. One entry is _config.
+            // The leader enforces the limit; the check above only saves a write. The extra entry is _config.
             command.entriesMax = UInt64(Self.registrationsMax + 1)
             exchange.call = self.router.changeV2(command, by: client) { result in
                 if case .success(let response) = result, response.refusal == .directoryFull {
@@ -219,7 +217,7 @@ final class DiscoveryEndpoints {
         }
     }
 
-    /// Reads a directory as the leader has it; nil if there is none.
+    /// Reads a directory linearizably, and passes it to `next`; passes nil if it does not exist.
     private func list(
         _ exchange: V2Exchange, _ path: V2Path, _ client: V2Client,
         _ next: @escaping (JSONValue?) -> Void

@@ -1,4 +1,4 @@
-// Endpoints.swift: the plain HTTP side of the client port: health, version, metrics.
+// Endpoints.swift: the non-gRPC HTTP endpoints of the client port: health, version, metrics.
 // Belongs here: paths, checks, texts. Never here: sockets (Transport).
 // Source: etcd's HTTP endpoints: /health, /livez, /readyz, /version, /metrics, with their query parameters.
 
@@ -12,31 +12,31 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// Which paths a listener answers.
+/// The paths that a listener serves.
 enum EndpointSet: Sendable {
-    /// All of them, with CORS headers and the Host check.
+    /// All paths, with CORS headers and the Host check.
     case client
-    /// Those for probes and scrapers.
+    /// The paths for health probes and metrics scrapers.
     case metrics
 }
 
-/// Answers HTTP requests on one event loop.
+/// Serves HTTP requests on one event loop.
 final class Endpoints {
     private let set: EndpointSet
     private let router: RequestRouter
-    /// JSON over HTTP; nil where it is not served.
+    /// Nil if the JSON gateway is disabled on this listener.
     let gateway: Gateway?
-    /// API v2; nil where it is not served.
+    /// Nil if API v2 is disabled on this listener.
     private let v2: V2Endpoints?
-    /// The discovery service; nil where it is not served.
+    /// Nil if the discovery service is disabled on this listener.
     private let discovery: DiscoveryEndpoints?
-    /// Nil where it is not served.
+    /// Nil if the status page is disabled.
     var page: StatusPage?
-    /// Tells operators that somebody asks for API v2 while it is off.
+    /// Warns operators when a client requests API v2 while it is disabled.
     var v2Hint: RateLimitedWarning?
     private let metrics: Metrics
     private let corsOrigins: [String]
-    /// What each answer carries where pages of all origins may ask.
+    /// The CORS headers of every response if all origins are allowed; otherwise nil.
     private let wildcardCORSHeaders: [(String, String)]?
     private let hostWhitelist: [String]
 
@@ -56,7 +56,7 @@ final class Endpoints {
         self.hostWhitelist = hostWhitelist
     }
 
-    /// Hands a request to the gateway, API v2 or the discovery service if it is one for them.
+    /// Dispatches a request to the gateway, API v2 or the discovery service; returns false if none of them serves it.
     func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool {
         if let v2, V2Endpoints.owns(request.path), isHostAllowed(request),
             request.method != "OPTIONS", !stream.isWebSocket
@@ -80,25 +80,24 @@ final class Endpoints {
         return true
     }
 
-    /// The listener is drained: answers without an end have to end.
+    /// Terminates a long-lived response, such as a watch, because the listener is draining.
     func stopping(_ stream: HTTPStream) {
         (stream.context as? V2Exchange)?.stop()
         gateway?.stopping(stream)
     }
 
-    /// The client sends no more: answers without an end have to end.
+    /// Handles the client's half-close, which terminates long-lived responses.
     func halfClosed(_ stream: HTTPStream) {
         (stream.context as? V2Exchange)?.halfClosed()
         gateway?.halfClosed(stream)
     }
 
-    /// The client of an answer in parts is gone.
+    /// Cancels a streamed response whose client has disconnected.
     func closed(_ stream: HTTPStream) {
         (stream.context as? V2Exchange)?.clientDisconnected()
         gateway?.closed(stream)
     }
 
-    /// The answer to a request whose body is too large to be taken.
     func refusal(tooLarge request: HTTPRequest) -> HTTPResponse {
         guard let gateway, GatewayRoutes.owns(request.path), isHostAllowed(request) else {
             return Endpoints.text(413, "Request Entity Too Large\n")
@@ -106,9 +105,9 @@ final class Endpoints {
         return gateway.tooLargeResponse(headers: corsHeaders(request))
     }
 
-    /// Whether a request may become a WebSocket: on the gateway's paths.
+    /// Whether a request may upgrade to a WebSocket, which only the gateway's paths support.
     ///
-    /// A page of another origin may open one without asking, so the origin is checked here.
+    /// Browsers do not apply CORS to WebSockets, so the origin is checked here.
     func accepts(webSocket request: HTTPRequest) -> Bool {
         guard gateway != nil, GatewayRoutes.owns(request.path), isHostAllowed(request) else {
             return false
@@ -117,7 +116,7 @@ final class Endpoints {
         return corsOrigins.contains("*") || corsOrigins.contains(origin)
     }
 
-    /// Answers a request, perhaps in a later turn.
+    /// Serves a request; `respond` may be called in a later turn.
     func handle(_ request: HTTPRequest, respond: @escaping (HTTPResponse) -> Void) {
         guard set == .client else { return route(request, respond) }
         guard isHostAllowed(request) else {
@@ -172,7 +171,7 @@ final class Endpoints {
         respond(Endpoints.text(404, "404 page not found\n"))
     }
 
-    /// More than the metrics take; they are admitted before they are rendered.
+    /// An upper bound on the size of a scrape, checked against the memory budget before the metrics are rendered.
     private static let metricsBytes = 256 << 10
     private static let overloaded = text(503, "the member is short of memory: retry later\n")
 
@@ -201,7 +200,7 @@ final class Endpoints {
         }
     }
 
-    /// Whether only this member is asked for, and not whether there is a leader.
+    /// Whether the health check covers only this member, and does not require a leader.
     private static func isLocal(_ request: HTTPRequest) -> Bool {
         request.query.contains { $0.0 == "serializable" && $0.1 == "true" }
     }
@@ -288,7 +287,7 @@ final class Endpoints {
         switch name {
         case "data_corruption":
             let isCorrupt = router.context.status.isCorrupt
-            // The others go on: a balancer takes this member out until it is repaired.
+            // Other members still serve, so a load balancer should skip this member until it is repaired.
             let isDatabaseCorrupt = router.context.status.hasLocalCorruption
             report(
                 isCorrupt
@@ -322,9 +321,9 @@ final class Endpoints {
         return text(200, body + "ok\n")
     }
 
-    // MARK: without a store
+    // MARK: probes without a store
 
-    /// The answer of a member that has no store yet, or no more: it lives, and can't serve.
+    /// The response of a member that is starting or stopping and has no store: live, but not ready.
     ///
     /// kubeadm's liveness probe is `/health?serializable=true`, in newer releases `/livez`.
     static func response(withoutStore request: HTTPRequest) -> HTTPResponse {
@@ -336,9 +335,9 @@ final class Endpoints {
         }
     }
 
-    // MARK: pieces
+    // MARK: helpers
 
-    /// What Go programs publish under this path, as far as it has a meaning here.
+    /// The body of /debug/vars: the subset of Go's expvar variables that applies to Martlet.
     private var debugVariables: HTTPResponse {
         let status = router.context.status
         let process = ProcessStatistics.read()
@@ -392,11 +391,11 @@ final class Endpoints {
         ]
     }
 
-    // A page in a browser must not reach a server on its user's own network by another name.
+    // Prevents DNS rebinding, by which a web page could reach a server on its user's private network.
     private func isHostAllowed(_ request: HTTPRequest) -> Bool {
         guard !request.peer.isTLS, !hostWhitelist.contains("*") else { return true }
         let host = request.header("host") ?? ""
-        // Without the port; of an IPv6 address what stands between the brackets.
+        // Strip the port, and the brackets of an IPv6 address.
         let name =
             host.hasPrefix("[")
             ? host.dropFirst().prefix { $0 != "]" } : host.prefix { $0 != ":" }
@@ -405,13 +404,13 @@ final class Endpoints {
 }
 
 extension RequestRouter {
-    /// Reads one key that need not exist, as a sign of life; reports the error's text.
+    /// Checks health by reading one key, which need not exist; reports the error text, or nil on success.
     func probeRead(linearizable: Bool, _ report: @escaping (String?) -> Void) {
-        // This loop could read all the same, but whoever needs the other one waits in vain.
+        // This loop could still read, but requests that need the hung loop are blocked.
         if let loop = context.status.hungLoop {
             return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
-        // A member that is alone reads without its disk, but writes nothing: its clients wait in vain by now.
+        // A single-node cluster can still read while its disk is stalled, but its writes are timing out.
         if linearizable, let oldest = context.status.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
         {
@@ -430,7 +429,7 @@ extension RequestRouter {
     }
 
     private func probe(_ call: ProbeCall) throws(CallFailure) {
-        // A cluster that is being founded: there is nothing to read, which is no fault of this member.
+        // During bootstrap there is no database to read yet, which does not make this member unhealthy.
         guard context.status.totalBytes > 0 else { return call.finish(.ok) }
         _ = try context.reading { (reader, _) throws(StorageError) in
             try Bytes("health").withUnsafeBytes { (key) throws(StorageError) in
@@ -441,7 +440,7 @@ extension RequestRouter {
     }
 }
 
-/// A call that only wants to know whether it would have been answered.
+/// An internal call that discards its response and reports only success or failure.
 private final class ProbeCall: ServiceCall {
     private let report: (String?) -> Void
     private(set) var isOpen = true

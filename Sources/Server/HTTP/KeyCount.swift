@@ -1,7 +1,7 @@
-// KeyCount.swift: how many live keys there are, for the metric: counted when it is asked for.
-// Belongs here: when it is worth counting anew. Never here: counting (Member/Range).
-// A store of a million keys takes a tenth of a second to count: not at every scrape. It is counted in
-// steps between which the loop serves others, at most every 30 seconds, unless it takes no time.
+// KeyCount.swift: counts the live keys for the metrics, on demand.
+// Belongs here: deciding when to recount. Never here: counting (Member/Range).
+// Counting a million keys takes 0.1 s, too long for every scrape. So keys are counted at most every 30 seconds, unless
+// the last count was fast, and in steps between which the event loop serves other calls.
 
 internal import Calls
 internal import Etcd
@@ -17,17 +17,17 @@ final class KeyCountState: Sendable {
     fileprivate let isCounting = Atomic<Bool>(false)
 }
 
-/// Keeps the count on one event loop.
+/// Refreshes the key count from one event loop.
 struct KeyCount {
     let router: RequestRouter
     let metrics: MVCCMetrics
 
     private static let cheapCountMillisecondsMax: UInt64 = 20
     private static let intervalMilliseconds: UInt64 = 30_000
-    /// A scrape waits no longer for the count; the next shows it.
+    /// How long a scrape waits for the count; a later result appears in the next scrape.
     private static let timeoutMilliseconds: UInt64 = 1_000
 
-    /// Counts if need be, and then calls `then`.
+    /// Recounts if needed, then calls `then`.
     func refresh(_ then: @escaping () -> Void) {
         let state = metrics.keyCount
         let now = router.context.environment.now
@@ -78,7 +78,7 @@ extension RequestRouter {
     }
 }
 
-/// A call that only wants the number of keys.
+/// An internal call that extracts the key count from a Range response.
 private final class CountingCall: ServiceCall {
     private let report: (Int64?) -> Void
     private var count: Int64?

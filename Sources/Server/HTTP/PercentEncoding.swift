@@ -1,9 +1,9 @@
-// PercentEncoding.swift: text as addresses and forms have it.
-// Belongs here: the encoding. Never here: which signs a protocol spares (its client).
+// PercentEncoding.swift: percent-encoding for URLs and forms.
+// Belongs here: the encoding. Never here: which characters a protocol leaves unescaped (that protocol's client).
 // Source: RFC 3986, section 2.1.
 
 extension String {
-    /// The text with each byte as `%2F` that is no letter, no digit and none of the spared signs.
+    /// Percent-encodes every byte except ASCII letters, digits and the characters in `allowed`.
     func percentEncoded(allowing allowed: String) -> String {
         utf8.map { byte in
             switch byte {

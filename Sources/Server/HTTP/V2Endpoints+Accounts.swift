@@ -1,6 +1,6 @@
 // V2Endpoints+Accounts.swift: users and roles over API v2, /v2/auth.
-// Belongs here: paths, methods and headers. Never here: what becomes of a request (Services/V2, Member/V2).
-// Source: etcd 3.5's answers.
+// Belongs here: paths, methods and headers. Never here: executing requests (Services/V2, Member/V2).
+// Source: the responses of etcd 3.5.
 
 internal import Calls
 internal import Etcd
@@ -9,7 +9,7 @@ internal import Services
 internal import Transport
 
 extension V2Endpoints {
-    /// - Parameter path: what follows /v2/auth, decoded.
+    /// - Parameter path: the decoded path after /v2/auth.
     func serveAccounts(_ exchange: V2Exchange, path: [UInt8]) {
         let authPath = V2Path(.auth, path)
         let names = authPath.names.map { String(decoding: $0, as: UTF8.self) }
@@ -38,7 +38,7 @@ extension V2Endpoints {
         }
     }
 
-    /// Goes on if a client has the role "root" among the users of API v2, or they have no say; else it is refused.
+    /// Calls `next` if the client has the v2 role "root" or v2 auth does not apply; otherwise refuses the request.
     func admitRoot(
         _ exchange: V2Exchange, _ client: V2Client, _ next: @escaping () -> Void
     ) {
@@ -56,7 +56,7 @@ extension V2Endpoints {
 }
 
 extension V2Exchange {
-    /// Answers as users and roles have it.
+    /// Responds in the format of the /v2/auth endpoints.
     fileprivate func respond(_ result: Result<V2Response, RPCStatus>) {
         guard isOpen else { return }
         switch result {

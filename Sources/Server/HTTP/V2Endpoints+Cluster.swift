@@ -1,6 +1,6 @@
 // V2Endpoints+Cluster.swift: members, machines and statistics over API v2.
-// Belongs here: their JSON, and requests as those of API v3. Never here: what members may do (Member/Cluster).
-// Source: etcd 3.5's answers.
+// Belongs here: their JSON, and translating requests to API v3. Never here: membership rules (Member/Cluster).
+// Source: the responses of etcd 3.5.
 
 internal import Calls
 internal import Etcd
@@ -13,7 +13,7 @@ internal import Transport
 extension V2Endpoints {
     // MARK: /v2/members
 
-    /// - Parameter name: what follows /v2/members/: the id of a member, or "leader".
+    /// - Parameter name: the path after /v2/members/: a member ID, "leader", or empty.
     func serveMembers(_ exchange: V2Exchange, _ client: V2Client, name: String) {
         guard exchange.isAllowed("GET", "POST", "DELETE", "PUT") else { return }
         switch exchange.request.method {
@@ -47,7 +47,7 @@ extension V2Endpoints {
         }
     }
 
-    /// Makes a change of which nothing but its success is told.
+    /// Removes or updates a member; a successful response has no body.
     private func changeMember(
         _ exchange: V2Exchange, name: String, _ method: Method, _ request: some WireMessage,
         _ client: V2Client
@@ -74,7 +74,7 @@ extension V2Endpoints {
         }
     }
 
-    /// The URLs that a body names; nil if they can't be read, which is answered.
+    /// Parses the peer URLs in the body; on failure, responds with an error and returns nil.
     private func memberRequest(_ exchange: V2Exchange) -> MemberAddRequest? {
         let type = exchange.request.header("content-type") ?? ""
         guard type.prefix(while: { $0 != ";" }).lowercased() == "application/json" else {
@@ -108,7 +108,7 @@ extension V2Endpoints {
         }
     }
 
-    /// The members in etcd's order; nil if they can't be read, which is answered.
+    /// Returns the members sorted by ID, as in etcd; on failure, responds with an error and returns nil.
     private func members(_ exchange: V2Exchange) -> [WireMember]? {
         do throws(CallFailure) {
             let rows = try router.context.reading { (reader, _) throws(StorageError) in
@@ -141,7 +141,7 @@ extension V2Endpoints {
 
     // MARK: /v2/machines
 
-    /// All URLs for clients.
+    /// Responds with the client URLs of all members.
     func serveMachines(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET", "HEAD"), let members = members(exchange) else { return }
         let urls = members.flatMap(\.clientURLs).sorted().joined(separator: ", ")
@@ -150,7 +150,7 @@ extension V2Endpoints {
 
     // MARK: /v2/stats
 
-    /// What was asked of this member.
+    /// Responds with this member's request counts.
     func serveStoreStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
         do throws(CallFailure) {
@@ -161,7 +161,7 @@ extension V2Endpoints {
         }
     }
 
-    /// What this member is at.
+    /// Responds with this member's Raft state.
     func serveOwnStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET"), let members = members(exchange) else { return }
         let id = router.context.identity.memberID
@@ -182,7 +182,7 @@ extension V2Endpoints {
         exchange.respond(200, Array(text.utf8))
     }
 
-    /// How long messages to the others take.
+    /// Responds with the leader's round-trip times to its followers.
     func serveLeaderStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
         let id = router.context.identity.memberID
@@ -199,7 +199,7 @@ extension V2Endpoints {
         exchange.respond(200, Array(text.utf8))
     }
 
-    /// A duration as Go writes it, such as 1h2m3.5s.
+    /// Formats a duration as Go does, such as 1h2m3.5s.
     private static func goText(nanoseconds: Int64) -> String {
         let seconds = max(0, nanoseconds) / 1_000_000_000
         let fraction = Double(max(0, nanoseconds) % 1_000_000_000) / 1e9

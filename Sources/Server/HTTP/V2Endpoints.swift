@@ -1,5 +1,5 @@
-// V2Endpoints.swift: API v2 over HTTP on one event loop: which path is whose, and who may ask.
-// Belongs here: routes. Never here: what they answer (V2Exchange.swift, V2Endpoints+*.swift).
+// V2Endpoints.swift: routing and authentication of API v2 requests on one event loop.
+// Belongs here: routes. Never here: the responses (V2Exchange.swift, V2Endpoints+*.swift).
 // Source: etcd 3.5 with --enable-v2.
 
 internal import Calls
@@ -17,7 +17,7 @@ final class V2Endpoints {
     private let logins: V2Logins
     private let ticker: V2Ticker?
 
-    /// - Parameter expiresKeys: whether this loop looks for keys whose time is over; one of a member does.
+    /// - Parameter expiresKeys: whether this loop checks for expired keys; true for one loop per member.
     init(
         router: RequestRouter, statistics: V2Statistics, peers: PeerMetrics, observer: CallObserver,
         expiresKeys: Bool
@@ -33,12 +33,9 @@ final class V2Endpoints {
         ticker?.run()
     }
 
-    /// Whether a path belongs to API v2.
     static func owns(_ path: String) -> Bool { isPath(path, in: "/v2") }
 
-    /// Serves a request, whose path is one of these.
-    ///
-    /// - Parameter headers: what every answer on this port carries.
+    /// - Parameter headers: added to every response on this port.
     func open(_ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)]) {
         let exchange = V2Exchange(
             request, stream, router: router, statistics: statistics, headers: headers,
@@ -92,9 +89,9 @@ final class V2Endpoints {
         }
     }
 
-    /// Goes on with a request if its client has proven to be who it says.
+    /// Authenticates the client and calls `next`, or refuses the request.
     ///
-    /// - Parameter isPublic: whether v2's own users keep it from nobody.
+    /// - Parameter isPublic: whether v2 auth allows this request for every client.
     func admit(
         _ exchange: V2Exchange, isPublic: Bool = false, _ next: @escaping (V2Client) -> Void
     ) {

@@ -1,6 +1,6 @@
-// V2Exchange.swift: one request of API v2 and its answer.
-// Belongs here: status, headers and end of answers. Never here: fields of requests (V2KeysRequest.swift), the tree.
-// Source: etcd 3.5's answers.
+// V2Exchange.swift: one API v2 request and its response.
+// Belongs here: status, headers and completion. Never here: request fields (V2KeysRequest.swift), the key tree.
+// Source: the responses of etcd 3.5.
 
 internal import Calls
 internal import Etcd
@@ -9,35 +9,34 @@ internal import Member
 internal import Services
 internal import Transport
 
-/// A request and whoever waits for its answer; confined to its event loop.
+/// A request in progress, with its response stream; confined to its event loop.
 final class V2Exchange {
     let request: HTTPRequest
     private let stream: HTTPStream
     private let router: RequestRouter
     private let statistics: V2Statistics
-    /// What every answer on this port carries.
+    /// Added to every response on this port.
     private let headers: [(String, String)]
-    /// Told of its end; nil where nobody wants to know.
+    /// Notified when the request completes; nil if the request must not be logged.
     private let observer: CallObserver?
     private let began = Int64(MonotonicClock.nanoseconds)
-    /// Who asks, once that is clear.
+    /// Nil until the client is authenticated.
     var client: V2Client?
-    /// What is asked of /v2/keys.
+    /// The parsed request, if its path is under /v2/keys.
     var keys: V2KeysRequest?
-    /// What the services do for it.
+    /// The pending service call, which is canceled if the client disconnects.
     var call: (any ServiceCall)?
     private var watch: V2Watch?
     private var charge: MemoryCharge?
-    /// The client sends no more.
     private var isHalfClosed = false
-    /// Bytes of the answer's body, and what it says of an error.
+    /// The size of the response body, and the error text, for the audit log.
     private var sentBytes = 0
     private var error = ""
     private var isFinished = false
 
-    /// Bytes that a client may leave unread before its watch is ended.
+    /// A watch is closed once its client leaves this many bytes unread.
     private static let bufferedBytesMax = 1 << 20
-    /// In the place of a status: its client hung up.
+    /// The status that is recorded when the client disconnects; it is never sent.
     static let clientClosedStatus = 499
 
     init(
@@ -55,15 +54,15 @@ final class V2Exchange {
         charge = router.context.charge(request: requestBytes)
     }
 
-    /// The memory of the request, with the decoded copies of its path.
+    /// The estimated memory use of the request, including the decoded copies of its path.
     private var requestBytes: Int {
         request.body.count + 4 * request.path.utf8.count + request.queryText.utf8.count
             + request.headers.reduce(0) { $0 + 32 + $1.0.utf8.count + $1.1.utf8.count }
     }
 
-    /// Goes on if the client has proven to be who it says.
+    /// Authenticates the client, and calls `next` on success or `refuse` on failure.
     ///
-    /// - Parameter isOpen: whether v2's own users keep it from nobody.
+    /// - Parameter isPublic: whether v2 auth allows this request for every client.
     func admit(
         by logins: V2Logins, isPublic: Bool, refuse: @escaping (V2Refusal) -> Void,
         _ next: @escaping (V2Client) -> Void
@@ -87,12 +86,11 @@ final class V2Exchange {
         if let login { call = login }
     }
 
-    // MARK: answers
+    // MARK: responses
 
-    /// Whether its client still waits.
     var isOpen: Bool { stream.isOpen }
 
-    /// Answers in whole.
+    /// Sends a complete response.
     func respond(
         _ status: Int, _ body: [UInt8], _ extraHeaders: [(String, String)] = [],
         type: String = "application/json"
@@ -111,9 +109,9 @@ final class V2Exchange {
         AuditRecord(request, keys, user: client.flatMap(router.userName))
     }
 
-    /// The request is over: the audit log is told, if there is one, and its time counts.
+    /// Records the completed request in the metrics and, if enabled, the audit log.
     private func recordCompletion(_ status: Int) {
-        // Whoever hung up may be answered all the same.
+        // `respond` may still be called after a disconnect has been recorded.
         guard !isFinished else { return }
         isFinished = true
         let nanoseconds = max(0, Int64(MonotonicClock.nanoseconds) - began)
@@ -131,26 +129,24 @@ final class V2Exchange {
         }
     }
 
-    /// Answers with a line of JSON.
     func respond(_ status: Int, json: String, _ extraHeaders: [(String, String)] = []) {
         respond(status, Array("\(json)\n".utf8), extraHeaders)
     }
 
-    /// Answers with a text for people.
     func respond(_ status: Int, text: String, _ extraHeaders: [(String, String)] = []) {
         respond(
             status, Array("\(text)\n".utf8), [("x-content-type-options", "nosniff")] + extraHeaders,
             type: "text/plain; charset=utf-8")
     }
 
-    /// Answers with an error as all but /v2/keys have it.
+    /// Responds with an error in the format of all endpoints except /v2/keys.
     func respond(_ status: Int, message: String) {
         error = message
         let text = "{\"message\":\(JSONText.quoted(message))}"
         respond(status, Array(text.utf8), [clusterHeader])
     }
 
-    /// Whether the method is one of these; else the request is refused.
+    /// Returns whether the request's method is among `methods`; if not, responds with 405.
     func isAllowed(_ methods: String...) -> Bool {
         guard !methods.contains(request.method) else { return true }
         respond(
@@ -158,7 +154,6 @@ final class V2Exchange {
         return false
     }
 
-    /// Which cluster answers.
     var clusterHeader: (String, String) {
         ("x-etcd-cluster-id", router.context.clusterIDText)
     }
@@ -178,14 +173,13 @@ final class V2Exchange {
         respond(error.status, error.body, [clusterHeader, index])
     }
 
-    /// Refuses a request that did not come to the tree.
+    /// Refuses a request that failed before it reached the key tree.
     func refuse(_ status: RPCStatus) {
         refuse(V2Error(.raftInternal, status.message))
     }
 
     // MARK: /v2/keys
 
-    /// Does what a request under /v2/keys asks for.
     func run(_ request: V2KeysRequest, by client: V2Client) {
         (keys, self.client) = (request, client)
         switch request {
@@ -200,7 +194,7 @@ final class V2Exchange {
         }
     }
 
-    /// Responds with the result of a read, or of an operation.
+    /// - Parameter operation: nil for a read.
     func respond(_ result: Result<V2Response, RPCStatus>, to operation: V2Command.Operation?) {
         guard stream.isOpen else { return }
         switch result {
@@ -260,12 +254,12 @@ final class V2Exchange {
         router.v2.remove(watch)
     }
 
-    /// The port is about to close: what has no end of its own has one now.
+    /// Terminates the watch, if any, because the listener is about to close.
     func stop() {
         if watch != nil { end() }
     }
 
-    /// The client sends no more, and may be gone: it gets an answer, but no events.
+    /// Handles a half-close; the client may be gone, so a watch is closed, but other requests get their response.
     func halfClosed() {
         isHalfClosed = true
         if watch != nil { end(Self.clientClosedStatus) }
@@ -275,7 +269,7 @@ final class V2Exchange {
     func clientDisconnected() {
         stream.context = nil
         removeWatch()
-        // Before the call, whose end is an answer.
+        // Record this first, because finishing the call responds with another status.
         recordCompletion(Self.clientClosedStatus)
         guard let call else { return }
         self.call = nil

@@ -1,25 +1,23 @@
-// V2Form.swift: the fields of a request of API v2: those of its query and, where it changes something, of its body.
-// Belongs here: taking them apart. Never here: which there are (V2KeysRequest.swift).
-// Source: etcd 3.5's answers to the same forms. Names and values are bytes: clients need not send UTF-8.
+// V2Form.swift: the form fields of an API v2 request, from its query and, for writes, its body.
+// Belongs here: parsing. Never here: which fields exist (V2KeysRequest.swift).
+// Source: etcd 3.5's responses to the same forms. Names and values are bytes: clients need not send UTF-8.
 
 internal import Calls
 internal import Etcd
 internal import Member
 internal import Transport
 
-/// The fields of a form, in the order in which they count.
+/// The fields of a form, in order of precedence.
 struct V2Form {
     private var fields: [(name: [UInt8], value: [UInt8])] = []
-    /// What was wrong first; the rest is not looked at.
+    /// The first parse error; later errors are ignored.
     private var problem: String?
-    /// The most fields of a query or a body: they are taken apart before anybody asks who sent them.
+    /// Maximum fields in a query or body; bounded because they are parsed before authentication.
     static let fieldsMax = 1000
 
-    /// Reads the form of a request.
-    ///
-    /// - Throws: `invalidForm` for what is not well encoded.
+    /// - Throws: `invalidForm` if the form is malformed.
     init(_ request: HTTPRequest) throws(V2Error) {
-        // What the body says counts before the query.
+        // Fields in the body take precedence over those in the query.
         if request.method != "DELETE", Self.hasForm(request) { add(request.body) }
         if !request.queryText.isEmpty { add(Array(request.queryText.utf8)) }
         if let problem { throw V2Error(.invalidForm, problem) }
@@ -56,16 +54,15 @@ struct V2Form {
         }
     }
 
-    /// The first value of a field; nil if there is none of that name.
     func first(_ name: StaticString) -> [UInt8]? {
         let nameBytes = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         return fields.first { $0.name.count == nameBytes.count && $0.name.elementsEqual(nameBytes) }?
             .value
     }
 
-    /// Something that begins as an encoded byte and is none.
+    /// An invalid percent escape.
     struct Malformed: Error {
-        /// Its first letters.
+        /// Up to three characters, starting at the percent sign.
         let escape: String
     }
 

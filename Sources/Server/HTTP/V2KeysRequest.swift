@@ -1,6 +1,6 @@
-// V2KeysRequest.swift: what a request under /v2/keys asks for.
-// Belongs here: its fields, checked in etcd's order. Never here: carrying it out (Services/V2, Member/V2).
-// Source: etcd's guide to API v2; etcd 3.5's answers where it is silent.
+// V2KeysRequest.swift: parses a request under /v2/keys.
+// Belongs here: its fields, validated in etcd's order. Never here: execution (Services/V2, Member/V2).
+// Source: etcd's guide to API v2, and etcd 3.5's responses for cases that the guide omits.
 
 internal import Etcd
 internal import Member
@@ -9,13 +9,11 @@ internal import Transport
 /// A request under /v2/keys.
 enum V2KeysRequest {
     case read(V2Path, V2AccessRequirement, isRecursive: Bool, isLinearizable: Bool)
-    /// Waits for changes from an index on; 0 is whatever comes next.
+    /// Waits for changes starting at an index; 0 means the next change.
     case watch(V2WatchFilter, V2AccessRequirement, from: Int64, isStream: Bool)
     case change(V2Command)
 
-    /// Reads a request.
-    ///
-    /// - Parameter path: what follows /v2/keys, decoded.
+    /// - Parameter path: the decoded path after /v2/keys.
     init(_ request: HTTPRequest, path: [UInt8]) throws(V2Error) {
         let form = try V2Form(request)
         let endsWithSlash = path.last == UInt8(ascii: "/")
@@ -78,13 +76,13 @@ enum V2KeysRequest {
 }
 
 extension V2Form {
-    /// The number that a text is; nil if it is none.
+    /// Parses a decimal number without a sign; nil if the text is invalid.
     private static func number(_ text: [UInt8]) -> UInt64? {
         guard text.allSatisfy({ UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 }) else { return nil }
         return UInt64(String(decoding: text, as: UTF8.self))
     }
 
-    /// A field that holds an index; 0 if there is none.
+    /// Parses a field as an index; 0 if the field is absent.
     fileprivate func index(_ name: StaticString) throws(V2Error) -> UInt64 {
         guard let text = first(name) else { return 0 }
         guard let number = Self.number(text) else {
@@ -93,7 +91,7 @@ extension V2Form {
         return number
     }
 
-    /// A field that holds seconds; nil if there is none, or an empty one.
+    /// Parses a field as seconds; nil if the field is absent or empty.
     fileprivate func seconds(_ name: StaticString) throws(V2Error) -> UInt64? {
         guard let text = first(name), !text.isEmpty else { return nil }
         guard let number = Self.number(text) else {
@@ -102,7 +100,7 @@ extension V2Form {
         return number
     }
 
-    /// A field that is true or false, in the spellings that Go knows; nil if there is none.
+    /// Parses a field as a Boolean, in the spellings that Go accepts; nil if the field is absent.
     fileprivate func flag(
         _ name: StaticString, _ problem: String? = nil
     ) throws(V2Error) -> Bool? {

@@ -1,6 +1,6 @@
-// V2Record.swift: a request of API v2 as the audit log tells it.
-// Belongs here: which fields are shown, and never a value or a password. Never here: when (V2Exchange.swift), the line
-// (Audit/AuditRecord.swift).
+// V2Record.swift: the audit record of an API v2 request.
+// Belongs here: which fields are logged (never a value or a password). Never here: when to log (V2Exchange.swift),
+// formatting (Audit/AuditRecord.swift).
 
 internal import Calls
 internal import Etcd
@@ -9,9 +9,9 @@ internal import Services
 internal import Transport
 
 extension AuditRecord {
-    /// The beginning of a record; how the request ended is for the caller to say.
+    /// Creates a record of the request; the caller fills in the outcome.
     ///
-    /// - Parameter keys: what it asked of /v2/keys, as far as that could be read.
+    /// - Parameter keys: the parsed /v2/keys request; nil for other paths, or if parsing failed.
     init(_ request: HTTPRequest, _ keys: V2KeysRequest?, user: String?) {
         let parts = request.path.split(separator: "/", omittingEmptySubsequences: true)
         let areaLength = parts.dropFirst().first == "auth" ? 3 : 2
@@ -34,7 +34,7 @@ extension AuditRecord {
             if let seconds = command.timeToLive { json.number("ttl", Int64(clamping: seconds)) }
             if command.isRecursive { json.flag("recursive", true) }
         case nil:
-            // The name of a user, the id of a member.
+            // The rest of the path, such as a user name or a member ID.
             let name = parts.dropFirst(areaLength).joined(separator: "/")
             if !name.isEmpty { json.text("name", name) }
         }
@@ -43,12 +43,12 @@ extension AuditRecord {
 }
 
 extension V2Path {
-    /// The root has a name here.
+    /// The path for the audit log, with the root shown as "/".
     fileprivate var shown: Bytes { Bytes(names.isEmpty ? [UInt8(ascii: "/")] : text) }
 }
 
 extension GRPCCode {
-    /// What an answer of HTTP comes to, so that one question finds the failures of all clients.
+    /// Maps an HTTP status to a gRPC code, so that one audit log query finds the failures of both APIs.
     init(status: Int) {
         self =
             switch status {

@@ -1,21 +1,20 @@
-// V2RequestTimes.swift: etcd_http_*: requests under /v2/keys by method, with their times.
-// Belongs here: which series there are. Never here: when a request ends (V2Exchange.swift).
-// Source: etcd 3.5, names and buckets. Waits are not counted; GET with `quorum` is QGET.
+// V2RequestTimes.swift: the etcd_http_* metrics: counts and latencies of /v2/keys requests by method.
+// Belongs here: the series. Never here: when a request completes (V2Exchange.swift).
+// Source: etcd 3.5, names and buckets. Watches are not counted; GET with `quorum` is QGET.
 
 internal import Member
 
-/// The requests of a member; updated from any thread.
+/// The /v2/keys request metrics of one member; thread-safe.
 struct V2RequestTimes: Sendable {
     private static let methods = ["DELETE", "GET", "HEAD", "POST", "PUT", "QGET"]
 
-    // In the order of the methods.
+    // Indexed like `methods`.
     private let received = methods.map { _ in Counter() }
     private let seconds = methods.map { _ in
         Histogram(.doubling(from: 0.0005, count: 13), unit: .seconds)
     }
     private let failed = LabeledCounter(["method", "code"])
 
-    /// Counts a request that has ended.
     func count(_ method: String, _ request: V2KeysRequest, status: Int, nanoseconds: UInt64) {
         var name = method
         switch request {

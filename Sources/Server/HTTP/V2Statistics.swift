@@ -1,14 +1,13 @@
-// V2Statistics.swift: what a member counts of API v2, for /v2/stats.
-// Belongs here: the counts of all its loops. Never here: when something counts (V2Exchange.swift), JSON of others.
+// V2Statistics.swift: a member's API v2 counters, for /v2/stats and the metrics.
+// Belongs here: counters shared by all loops. Never here: when to count (V2Exchange.swift), other /v2/stats bodies.
 
 internal import Machine
 internal import Member
 internal import Services
 internal import Synchronization
 
-/// The requests that this member was asked since it started; any thread.
+/// Counts the API v2 requests that this member has served since it started; thread-safe.
 final class V2Statistics: Sendable {
-    /// One kind of request: how often it did, and did not, what was asked for.
     private struct Counts: Sendable {
         let successes = Counter()
         let failures = Counter()
@@ -16,19 +15,19 @@ final class V2Statistics: Sendable {
 
     private let reads = Counts()
     private let changes = V2Command.Operation.allCases.map { _ in Counts() }
-    /// Those that wait now, and all that have waited.
+    /// The number of active watches; `watchRequests` counts all watches ever started.
     let watches = Gauge()
     let watchRequests = Counter()
-    /// Keys whose time was over, as of the last scrape.
+    /// The number of expired keys, as of the last scrape.
     private let expired = Counter()
     private let expiredReported = Mutex<UInt64>(0)
     let requests = V2RequestTimes()
     /// When this member started, in nanoseconds since 1970.
     let started = WallClock.nanosecondsSince1970
-    /// Who leads, and since when this member knows.
+    /// The current leader, and when this member first saw it.
     private let leader = Mutex<(id: UInt64, since: Int64)?>(nil)
 
-    /// Since when a member leads, in nanoseconds since 1970, as far as this one knows.
+    /// When this member first saw `id` as the leader, in nanoseconds since 1970.
     func leaderSince(_ id: UInt64, now: Int64 = WallClock.nanosecondsSince1970) -> Int64 {
         leader.withLock { leader in
             if let leader, leader.id == id { return leader.since }
@@ -37,15 +36,13 @@ final class V2Statistics: Sendable {
         }
     }
 
-    /// Counts a request.
-    ///
-    /// - Parameter operation: nil for one that reads.
+    /// - Parameter operation: nil for a read.
     func count(_ operation: V2Command.Operation?, succeeded: Bool) {
         let counts = operation.map { changes[Self.index(of: $0)] } ?? reads
         (succeeded ? counts.successes : counts.failures).increment()
     }
 
-    /// Shows the counts by etcd's names; a member has what it was asked, where each of etcd's has all.
+    /// Registers etcd's metrics; a member counts only the requests it served, whereas etcd counts all the cluster's.
     func register(_ registry: inout MetricRegistry) {
         requests.register(&registry)
         func add(
@@ -74,7 +71,7 @@ final class V2Statistics: Sendable {
             "watchers", "Active watches over API v2.", .gauge, [(.none, .gauge(watches))])
     }
 
-    /// Takes how many keys have ended, as the tree knows it, for the next scrape.
+    /// Updates `expired` from the total stored in the key tree; called before a scrape.
     func noteExpired(_ router: RequestRouter) {
         do throws(CallFailure) {
             let total = UInt64(clamping: try router.expiredKeyCountV2())
@@ -84,7 +81,7 @@ final class V2Statistics: Sendable {
                 reported = total
             }
         } catch {
-            // The last figure stands.
+            // Keep the previous value.
         }
     }
 
@@ -92,9 +89,9 @@ final class V2Statistics: Sendable {
         V2Command.Operation.allCases.firstIndex(of: operation) ?? 0
     }
 
-    /// The counts by etcd's names.
+    /// The body of /v2/stats/store, with etcd's field names.
     ///
-    /// - Parameter expired: keys whose time was over, as the tree knows it.
+    /// - Parameter expired: the total of expired keys, from the key tree.
     func json(expired: Int64) -> String {
         var fields = [("gets", reads)]
         let names: [(String, V2Command.Operation)] = [

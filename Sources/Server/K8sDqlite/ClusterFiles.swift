@@ -1,6 +1,6 @@
-// ClusterFiles.swift: info.yaml and cluster.yaml, by which programs around k8s-dqlite find its nodes.
-// Belongs here: writing them when the members change, removing what has been done, after having the members know it.
-// Never here: reading them at the start (StorageFolder.swift), what the members are (Replica).
+// ClusterFiles.swift: info.yaml and cluster.yaml, from which tools built for k8s-dqlite learn the cluster's nodes.
+// Belongs here: rewriting them on membership changes, and removing init.yaml and update.yaml once they are applied.
+// Never here: reading them at startup (StorageFolder.swift), membership itself (Replica).
 
 internal import Etcd
 internal import Logging
@@ -20,13 +20,13 @@ final class ClusterFiles: @unchecked Sendable {
     private var written: StorageFolder
     private var thread: SystemThread?
     private let directory: String
-    /// This member, with the addresses that it has now.
+    /// This member, with its currently configured addresses.
     private let member: MemberRow
     private let inbox: ReplicaInbox
     private let disk: any Disk
     private let logger: Logger
 
-    /// Nil for a member that is in nobody's place.
+    /// Returns nil unless the member runs as a replacement for k8s-dqlite.
     init?(
         _ settings: K8sDqliteSettings, of member: MemberRow, inbox: ReplicaInbox, disk: any Disk,
         logger: Logger
@@ -41,7 +41,7 @@ final class ClusterFiles: @unchecked Sendable {
         }
     }
 
-    /// The members are others now; any thread.
+    /// Reports a membership change; thread-safe.
     func set(_ rows: [MemberRow]) {
         monitor.lock()
         self.rows = rows
@@ -57,7 +57,7 @@ final class ClusterFiles: @unchecked Sendable {
         thread?.join()
     }
 
-    /// Waits for a change; nil at the end.
+    /// Waits for a membership change; returns nil when stopping.
     private func next() -> [MemberRow]? {
         monitor.lock()
         defer { monitor.unlock() }
@@ -66,8 +66,9 @@ final class ClusterFiles: @unchecked Sendable {
         return rows
     }
 
-    /// Whether this node has moved and the members do not know yet: then they are told, and `update.yaml` stays until
-    /// they do.
+    /// Submits a member update if this node's address has changed in a single-node cluster.
+    ///
+    /// - Returns: true if an update was submitted; `update.yaml` must then be kept until the update is applied.
     private func updateAddressIfMoved(_ rows: [MemberRow]) -> Bool {
         guard let known = rows.first(where: { $0.id == member.id }),
             known.peerURLs != member.peerURLs
@@ -89,11 +90,11 @@ final class ClusterFiles: @unchecked Sendable {
     }
 
     private func write(_ rows: [MemberRow]) {
-        // One that joins first reads tables of before.
+        // A joining node first sees member tables from before it was added.
         guard rows.contains(where: { $0.id == member.id }) else { return }
         let nodes = Self.nodes(rows, after: written.nodes)
         do throws(DiskError) {
-            // As dqlite's own: this one's role stays what it was.
+            // As in dqlite, a change of role alone does not rewrite info.yaml.
             if let own = nodes.first(where: { $0.id == member.id }),
                 own.address != written.info?.address || own.id != written.info?.id
                     || written.hasUnquotedAddresses
@@ -107,7 +108,7 @@ final class ClusterFiles: @unchecked Sendable {
                 written.nodes = nodes
             }
             written.hasUnquotedAddresses = false
-            // What they asked for is in the table of members.
+            // The member table now reflects what these files requested.
             for name in ["init.yaml", "update.yaml"] where try disk.exists("\(directory)/\(name)") {
                 try disk.remove("\(directory)/\(name)")
             }
@@ -118,7 +119,7 @@ final class ClusterFiles: @unchecked Sendable {
         }
     }
 
-    /// The members as nodes: those known before in their old order, as the files of a folder taken over have them.
+    /// Converts members to nodes, keeping the order of the nodes that the existing cluster.yaml lists.
     static func nodes(
         _ rows: [MemberRow], after known: [StorageFolder.Node]
     ) -> [StorageFolder.Node] {

@@ -1,5 +1,5 @@
-// ClusterJoin.swift: a new node in the place of k8s-dqlite adds itself to the cluster that init.yaml names.
-// Belongs here: asking for a place, and whom. Never here: taking it (Bootstrapper.swift), as any member does.
+// ClusterJoin.swift: in k8s-dqlite mode, adds a new node to the cluster that init.yaml names.
+// Belongs here: requesting membership. Never here: joining as the added member (Bootstrapper.swift).
 
 internal import Etcd
 internal import Glibc
@@ -9,7 +9,7 @@ internal import Member
 internal import Settings
 internal import Transport
 
-/// Asks the nodes of a cluster, as a client with their certificate, until one has added this node.
+/// Calls the cluster's nodes in turn, with their shared certificate, until one of them has added this node.
 struct ClusterJoin {
     let configuration: Configuration
     let logger: Logger
@@ -17,7 +17,7 @@ struct ClusterJoin {
     private static let pauseMilliseconds = 500
     private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
-    /// The settings of a member that was added; blocks until it is.
+    /// Blocks until this node is added, and returns the configuration for joining.
     func run() throws(NodeError) -> Configuration {
         let nodes = configuration.k8sDqlite.folder.cluster
         logger.info("joining a cluster", metadata: ["nodes": "\(nodes.joined(separator: ", "))"])
@@ -31,7 +31,7 @@ struct ClusterJoin {
                     return joined(try addMember(at: target))
                 } catch {
                     reasons.append("\(node): \(error)")
-                    // Who refuses a call knows calls, and would take the next question for a stranger's.
+                    // A node that refused the call speaks gRPC, so skip the dqlite probe, which it would reject.
                     if case .refused = error { continue }
                 }
                 guard !DqliteProbe.isServed(at: target) else {
@@ -54,7 +54,7 @@ struct ClusterJoin {
         }
     }
 
-    /// The members, this one among them; it is added unless an earlier start did that.
+    /// Adds this node unless an earlier start did so, and returns all members.
     private func addMember(at target: ClientTarget) throws(ClientError) -> [WireMember] {
         let client = try GRPCClient(to: target)
         let urls = configuration.initialAdvertisePeerURLs.map(\.description)
@@ -74,7 +74,7 @@ struct ClusterJoin {
         var members: [WireMember] = []
         while let message = try client.next() {
             do throws(WireError) {
-                // A BootstrapResponse is a MemberListResponse, and more.
+                // BootstrapResponse is a wire-compatible superset of MemberListResponse.
                 members =
                     method == .memberAdd
                     ? try MemberAddResponse(decoding: message).members

@@ -29,7 +29,7 @@ struct K8sDqliteGuard {
 
     private var link: String { "\(directory)/join" }
 
-    /// Makes the guard durable unless it is there.
+    /// Creates the marker and the link if they are missing, and syncs the directory.
     ///
     /// A failure is logged: the member's own data is not at risk.
     func install(logger: Logger) {
@@ -44,7 +44,7 @@ struct K8sDqliteGuard {
         if let problem { report(problem, to: logger) }
     }
 
-    /// Returns why there is no link; nil if it is there now.
+    /// Creates the link; returns the reason for a failure, or nil if the link now exists.
     private func makeLink() throws(DiskError) -> String? {
         guard symlink(Self.target, link) != 0 else { return nil }
         guard errno == EEXIST else { return "\(link): \(String(cString: strerror(errno)))" }

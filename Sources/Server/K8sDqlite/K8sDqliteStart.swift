@@ -1,11 +1,10 @@
-// K8sDqliteStart.swift: what a start in the place of k8s-dqlite does before the member can begin.
-// Belongs here: telling apart a node that goes on, old data, and a new node. Never here: joining (ClusterJoin.swift),
-// the vote among old nodes (MigrationAgreement.swift), the folder's small files (StorageFolder.swift,
-// ClusterFiles.swift).
+// K8sDqliteStart.swift: prepares the data directory when Martlet starts as a replacement for k8s-dqlite.
+// Belongs here: distinguishing a restart, a migration and a new node. Never here: joining (ClusterJoin.swift),
+// agreement among migrating nodes (MigrationAgreement.swift), the YAML files (StorageFolder.swift, ClusterFiles.swift).
 //
-//   DIR/                dqlite's files, which nobody writes any more, and the small ones that all releases share
+//   DIR/                dqlite's files, which are no longer written, and the configuration files that both servers use
 //   DIR/martlet/        the member's data directory
-//   DIR/martlet.taken   term and index of dqlite's last entry when its data was taken over
+//   DIR/martlet.taken   term and index of dqlite's last entry at the migration
 //   DIR/join            a link that keeps k8s-dqlite from starting (K8sDqliteGuard.swift)
 
 internal import Etcd
@@ -16,7 +15,7 @@ internal import Offline
 internal import Settings
 internal import Storage
 
-/// Makes sure that the data directory is a member's, or can become one.
+/// Ensures that the data directory belongs to a member, or is ready for a new member.
 struct K8sDqliteStart {
     let configuration: Configuration
     let directory: DataDirectory
@@ -29,10 +28,11 @@ struct K8sDqliteStart {
         K8sDqliteGuard(directory: settings.directory, disk: directory.disk)
     }
 
-    /// The settings to go on with.
+    /// Prepares the directory, and returns the configuration to start with.
     func run() throws(NodeError) -> Configuration {
         let prepared = try prepare()
-        // At every start, for directories of earlier releases; not before, so that a refused start blocks nothing.
+        // Install at every start, for directories of earlier releases. Do it last, so that a refused start does not
+        // block k8s-dqlite.
         startGuard.install(logger: logger)
         return prepared
     }
@@ -75,7 +75,7 @@ struct K8sDqliteStart {
         return try ClusterJoin(configuration: configuration, logger: logger).run()
     }
 
-    /// Refuses to choose between two servers' data.
+    /// Refuses to start if k8s-dqlite has written since the migration, because the two data sets have diverged.
     private func checkUnchanged() throws(CommandError) {
         defer { dropImages() }
         let state = try withStorageErrors(in: directory.path) { () throws(StorageError) in
@@ -147,8 +147,7 @@ struct K8sDqliteStart {
         "\(node.outline.lastTerm) \(node.outline.last)\n"
     }
 
-    /// Refuses to take the same data over a second time: what was written since would be gone, and the other members
-    /// would count on this one for it.
+    /// Refuses a second migration of the same data, which would lose later writes that other members count on.
     private func checkNotMigrated(
         _ node: K8sDqliteNode, isResuming: Bool
     ) throws(CommandError) {
@@ -177,17 +176,17 @@ struct K8sDqliteStart {
         }
     }
 
-    /// - Parameter url: where the node is found; nil for this one, which may have moved.
+    /// - Parameter url: the node's peer URL; nil for this node, whose address may have changed.
     private func row(_ peer: K8sDqliteNode.Peer, url: EndpointURL?) -> MemberRow {
         let urls = url.map { [$0] } ?? configuration.initialAdvertisePeerURLs
-        // Stand-bys and spares of dqlite vote once they have everything.
+        // dqlite's stand-by and spare nodes become voters once they have caught up.
         return MemberRow(
             id: peer.id, name: url == nil ? configuration.name : peer.address,
             peerURLs: urls.map(\.description), clientURLs: [],
             role: peer.isVoter ? .voter : .joining)
     }
 
-    /// Which of the cluster's nodes this is: by info.yaml, for the first one has the same id in every cluster.
+    /// Finds this node among the cluster's nodes, by the ID or else the address in info.yaml.
     private func ownID(in node: K8sDqliteNode) throws(CommandError) -> UInt64 {
         guard !node.peers.isEmpty else {
             throw .refused(
@@ -213,7 +212,7 @@ struct K8sDqliteStart {
         return own.id
     }
 
-    /// The same for all nodes, and for no others: they share one certificate.
+    /// Derives the cluster ID from the certificate, which all nodes of a cluster share and no other cluster has.
     private func clusterID() throws(CommandError) -> UInt64 {
         guard settings.isSecure else { return ClusterIdentity.clusterID(memberIDs: []) }
         do throws(ConfigurationError) {

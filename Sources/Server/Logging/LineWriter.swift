@@ -1,8 +1,8 @@
-// LineWriter.swift: lines on their way to one output, on a thread of their own.
-// Belongs here: the bounded buffer, the count of what did not fit, the thread. Never here: what a line says
+// LineWriter.swift: buffers log lines for one output, and writes them on a dedicated thread.
+// Belongs here: the bounded buffer, the count of dropped lines, the thread. Never here: the content of lines
 // (LogLine.swift, AuditRecord.swift), files (RotatingFile.swift).
-// A slow disk, or a reader that has stopped, must not stop the server: a line that does not fit is dropped and
-// counted, and once there is room again a line says how many are missing.
+// A slow disk or a stalled reader must not block the server. A line that does not fit in the buffer is dropped, and a
+// later line reports how many were dropped.
 
 internal import Glibc
 internal import Machine
@@ -10,7 +10,7 @@ internal import Settings
 internal import Storage
 internal import Synchronization
 
-/// Writes whole lines to one output, in their order; any thread may hand them over.
+/// Writes whole lines to one output, in order; thread-safe.
 final class LineWriter: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var; `file` belongs to the thread once it runs.
     private let monitor = Monitor()
@@ -18,15 +18,15 @@ final class LineWriter: @unchecked Sendable {
     private let ended = MonitorCondition()
     private var waiting: [[UInt8]] = []
     private var waitingBytes = 0
-    /// Lines that did not fit since the thread last took what waits.
+    /// Lines dropped since the thread last emptied the buffer.
     private var recentDrops: UInt64 = 0
-    /// Told why the file could not be opened anew; nil if nobody asked for that.
+    /// Called if reopening the file fails; non-nil only while a reopen is pending.
     private var reopenFailureHandler: (@Sendable (String) -> Void)?
     private var isStopping = false
     private var hasEnded = false
     private let dropped = Atomic<UInt64>(0)
     private let waitingBytesMax: Int
-    /// What one call writes at most, unless a line is longer.
+    /// Maximum bytes per write call, unless a single line is longer.
     private let chunkBytesMax: Int
     private let descriptor: Int32
     private let file: RotatingFile?
@@ -36,9 +36,9 @@ final class LineWriter: @unchecked Sendable {
     /// Opens the output and starts the thread, which runs until `finish`.
     ///
     /// - Parameters:
-    ///   - waitingBytesMax: how many bytes may wait; one line may, however long it is.
-    ///   - makeDropNotice: the line in place of so many others.
-    ///   - failed: told, on the thread, why lines are lost; once until it works again.
+    ///   - waitingBytesMax: the buffer's capacity; an empty buffer accepts one line of any length.
+    ///   - makeDropNotice: builds the line that reports a number of dropped lines.
+    ///   - failed: called on the writer thread with the reason for a write failure; once until writes succeed again.
     init(
         _ output: LogOutput, rotation: Rotation, waitingBytesMax: Int,
         makeDropNotice: @escaping @Sendable (UInt64) -> [UInt8],
@@ -56,14 +56,14 @@ final class LineWriter: @unchecked Sendable {
             (descriptor, file) = (-1, try RotatingFile(path, rotation: rotation))
             chunkBytesMax = min(Self.fileBytesMax, rotation.bytesMax ?? .max)
         }
-        // Nobody joins it: one that hangs in a call must not keep the process.
+        // The thread is never joined, so that a hung write cannot prevent the process from exiting.
         _ = SystemThread { [self] in run() }
     }
 
     /// Lines that did not reach the output since the start.
     var droppedLines: UInt64 { dropped.load(ordering: .relaxed) }
 
-    /// Hands over a line, which ends with a newline; never waits for the output.
+    /// Queues a line, which must end with a newline; never blocks on the output.
     func write(_ line: [UInt8]) {
         monitor.lock()
         let isFirst = waiting.isEmpty
@@ -79,9 +79,9 @@ final class LineWriter: @unchecked Sendable {
         if isFirst { arrived.signal() }
     }
 
-    /// Opens the file anew, after it was moved away: lines handed over from now on go into the new one.
+    /// Reopens the file after external rotation; lines queued from now on go to the new file.
     ///
-    /// - Parameter failed: told, on the thread, why that is impossible; the old file stays open then.
+    /// - Parameter failed: called on the writer thread if reopening fails; the old file then stays open.
     func reopen(failed: @escaping @Sendable (String) -> Void) {
         monitor.lock()
         reopenFailureHandler = failed
@@ -89,7 +89,7 @@ final class LineWriter: @unchecked Sendable {
         arrived.signal()
     }
 
-    /// Tells the thread to end once nothing waits any more.
+    /// Asks the thread to exit once the buffer is empty.
     func finish() {
         monitor.lock()
         isStopping = true
@@ -97,10 +97,10 @@ final class LineWriter: @unchecked Sendable {
         arrived.signal()
     }
 
-    /// Waits until the thread has ended after `finish`; one caller at a time.
+    /// Waits for the thread to exit after `finish`; supports one caller at a time.
     ///
-    /// - Parameter deadline: of the monotonic clock, in nanoseconds.
-    /// - Returns: false if lines still waited at that moment.
+    /// - Parameter deadline: monotonic time in nanoseconds.
+    /// - Returns: false if lines were still unwritten at the deadline.
     func waitForEnd(until deadline: UInt64) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -144,7 +144,7 @@ final class LineWriter: @unchecked Sendable {
         }
     }
 
-    /// Writes lines, then how many are missing; false if the output did not take everything.
+    /// Writes the lines, then a drop notice if needed; returns false if any write failed.
     private func output(_ lines: [[UInt8]], unreportedDrops: inout UInt64, wasFailing: Bool) -> Bool {
         var failure: Int32?
         var start = 0
@@ -169,7 +169,7 @@ final class LineWriter: @unchecked Sendable {
         return failure == nil
     }
 
-    /// What a pipe takes in one piece, so that no other writer's lines come between (PIPE_BUF, pipe(7)).
+    /// The largest atomic write to a pipe, so that lines of other writers do not interleave (PIPE_BUF, pipe(7)).
     private static let pipeBytesMax = 4096
     private static let fileBytesMax = 256 << 10
 

@@ -1,13 +1,12 @@
-// LogLine.swift: one log event as one line of bytes: JSON as etcd's zap writes it, or its console
-// form. Belongs here: layout and escaping, so that no value can end a line or forge a field. Never
-// here: where lines go (LogSink.swift).
+// LogLine.swift: encodes a log event as one line, in the JSON or console format of etcd's logger, zap.
+// Belongs here: layout and escaping, so that no value can end a line or forge a field. Never here: outputs
+// (LogSink.swift).
 
 import Logging
 internal import Settings
 
-/// Builds lines; has no state.
 enum LogLine {
-    /// A line with its newline.
+    /// Returns the line, including its trailing newline.
     static func encode(
         _ format: LogFormat, level: Logger.Level, time: LogTimestamp, message: String,
         fields: [(name: String, value: Logger.MetadataValue)]
@@ -42,7 +41,7 @@ enum LogLine {
         return line
     }
 
-    /// zap's word for a level.
+    /// zap's name for a level.
     static func word(for level: Logger.Level) -> String {
         switch level {
         case .trace, .debug: "debug"
@@ -53,7 +52,7 @@ enum LogLine {
         }
     }
 
-    /// Names of fields whose values never reach a log, whoever logs them.
+    /// Fields whose values are always redacted.
     private static let secretNames: Set<String> = [
         "password", "token", "authorization", "secret", "hashedPassword", "key_material",
     ]
@@ -106,7 +105,7 @@ enum LogLine {
         line.append(UInt8(ascii: "\""))
     }
 
-    /// Writes text with JSON's escapes, cut at the limit on a character's border.
+    /// Appends text with JSON escapes, truncated to `LogLimits.textBytesMax` at a Unicode scalar boundary.
     private static func escape(_ text: String, to line: inout [UInt8]) {
         var budget = LogLimits.textBytesMax
         for scalar in text.unicodeScalars {
@@ -121,8 +120,7 @@ enum LogLine {
             case "\n": append(#"\n"#, to: &line)
             case "\r": append(#"\r"#, to: &line)
             case "\t": append(#"\t"#, to: &line)
-            // Line and paragraph separators and the C1 block also end or hide lines in some
-            // viewers.
+            // Some viewers also break or hide lines at Unicode line and paragraph separators and C1 controls.
             case "\u{0}"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}", "\u{2029}":
                 append(#"\u"#, to: &line)
                 let hex = String(scalar.value, radix: 16)

@@ -1,6 +1,6 @@
-// LogSink.swift: the open outputs of the log. Belongs here: handing each line to all of them, their
-// common end. Never here: what a line says (LogLine.swift), buffers and threads (LineWriter.swift).
-// Each output has its own thread: one that stalls holds up neither the server nor the others.
+// LogSink.swift: the open outputs of the log.
+// Belongs here: fan-out and shutdown. Never here: formatting (LogLine.swift), buffers and threads (LineWriter.swift).
+// Each output has its own thread, so a stalled output blocks neither the server nor other outputs.
 
 internal import Glibc
 internal import Logging
@@ -9,25 +9,24 @@ internal import Settings
 internal import Storage
 internal import Synchronization
 
-/// Where log lines go.
 final class LogSink: Sendable {
     private let writers: [LineWriter]
-    /// Which of them are systemd's journal, which takes each line's priority from a prefix.
+    /// For each writer, whether it writes to systemd's journal, which reads each line's priority from a prefix.
     private let isJournal: [Bool]
     private let lastError = Mutex<(message: String, nanoseconds: UInt64)?>(nil)
     /// Shared by every logger that writes to these outputs.
     let memberNames = MemberNames()
 
-    /// Opens all outputs; files are appended to and made with mode 0600.
+    /// Opens all outputs; files are opened for appending, and created with mode 0600.
     ///
-    /// - Parameter format: of the line that tells of dropped ones.
+    /// - Parameter format: the format of the notice about dropped lines.
     init(
         _ outputs: [LogOutput], format: LogFormat = .json, rotation: Rotation = .never
     ) throws(ConfigurationError) {
         var opened: [LineWriter] = []
         do throws(FileFailure) {
             for output in outputs {
-                // Why an output takes nothing is not told: it would be told to that very output.
+                // Write failures are not logged, because the message would go to the failing output.
                 let writer = try LineWriter(
                     output, rotation: rotation, waitingBytesMax: LogLimits.waitingBytesMax,
                     makeDropNotice: { count in LogSink.dropNotice(count, format) },
@@ -46,17 +45,16 @@ final class LogSink: Sendable {
         for writer in writers { writer.finish() }
     }
 
-    /// Lines that an output did not take.
     var droppedLines: UInt64 { writers.reduce(0) { $0 + $1.droppedLines } }
 
-    /// Hands one line to every output; never waits for them.
+    /// Queues a line for every output; never blocks on an output.
     func write(_ line: [UInt8], level: Logger.Level = .info) {
         for (writer, isJournal) in zip(writers, isJournal) {
             writer.write(isJournal ? Array("<\(LogSink.priority(of: level))>".utf8) + line : line)
         }
     }
 
-    /// Remembers the message of an error for the member's report.
+    /// Remembers an error message for the member's status report.
     func noteError(_ message: String) {
         lastError.withLock { $0 = (String(message.prefix(300)), MonotonicClock.nanoseconds) }
     }
@@ -68,7 +66,7 @@ final class LogSink: Sendable {
         }
     }
 
-    /// Whether an output is the stream that JOURNAL_STREAM names: a child process inherits the variable alone.
+    /// Whether an output is the stream that JOURNAL_STREAM names; the variable may be inherited without the stream.
     private static func isJournal(_ output: LogOutput) -> Bool {
         if case .file = output { return false }
         var status = stat()
@@ -78,7 +76,7 @@ final class LogSink: Sendable {
         return ProcessArguments.environment["JOURNAL_STREAM"] == "\(status.st_dev):\(status.st_ino)"
     }
 
-    /// A level as syslog(3) numbers it.
+    /// The syslog(3) priority of a level.
     private static func priority(of level: Logger.Level) -> Int {
         switch level {
         case .trace, .debug: 7
@@ -89,14 +87,14 @@ final class LogSink: Sendable {
         }
     }
 
-    /// Opens files anew, after they were moved away: lines from now on go into the new ones.
+    /// Reopens the files after external rotation; later lines go to the new files.
     ///
-    /// - Parameter failed: told, on another thread, why a file could not be.
+    /// - Parameter failed: called on a writer thread if a file cannot be reopened.
     func reopen(failed: @escaping @Sendable (String) -> Void) {
         for writer in writers { writer.reopen(failed: failed) }
     }
 
-    /// Writes what waits, and takes no more; gives up on outputs that need longer.
+    /// Flushes buffered lines and stops the writers, waiting at most `nanoseconds` in total.
     func stop(within nanoseconds: UInt64 = LogLimits.flushTimeoutNanoseconds) {
         for writer in writers { writer.finish() }
         let deadline = MonotonicClock.nanoseconds + nanoseconds

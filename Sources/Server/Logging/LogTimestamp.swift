@@ -1,14 +1,12 @@
-// LogTimestamp.swift: the wall clock as RFC 3339 text in UTC with milliseconds. Belongs here:
-// reading it, and the text. Never here: anything that decides by time.
+// LogTimestamp.swift: wall-clock time as RFC 3339 text in UTC, with milliseconds.
+// Belongs here: reading the clock, and formatting. Never here: decisions that depend on time.
 
 import Glibc
 
 /// A point of wall-clock time.
 struct LogTimestamp: Equatable {
-    /// Milliseconds since 1970 in UTC.
     let millisecondsSince1970: Int64
 
-    /// Reads the clock.
     static func now() -> LogTimestamp {
         var time = timespec()
         guard clock_gettime(CLOCK_REALTIME, &time) == 0 else {
@@ -32,7 +30,7 @@ struct LogTimestamp: Equatable {
         Self.write(milliseconds, digits: 3, then: "Z", to: &line)
     }
 
-    /// The same as "20260102T030405Z".
+    /// The time in the form "20260102T030405Z".
     var compact: String {
         var line: [UInt8] = []
         write(to: &line)
@@ -46,8 +44,7 @@ struct LogTimestamp: Equatable {
         return ((value - remainder) / divisor, remainder)
     }
 
-    /// The Gregorian date of a day, counted in years that begin in March so that leap days come
-    /// last.
+    /// Converts a day number to a Gregorian date; years start in March internally, so that leap days come last.
     private static func civil(daysSince1970: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let daysSinceMarch0 = daysSince1970 + 719_468
         let (era, dayOfEra) = divide(daysSinceMarch0, by: 146_097)

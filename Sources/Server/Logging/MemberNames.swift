@@ -1,4 +1,4 @@
-// MemberNames.swift: the table from which log lines get the name that belongs to a member ID.
+// MemberNames.swift: maps member IDs to names for log lines.
 // Belongs here: the table, and which fields hold an ID. Never here: escaping (LogLine.swift).
 
 internal import Etcd
@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// Member names by hexadecimal ID; thread-safe.
 ///
-/// Removed members stay in the table, because lines about their connections follow the removal.
+/// Removed members stay in the table, because their connections are still logged after the removal.
 final class MemberNames: Sendable {
     private let names = Mutex<[String: String]>([:])
 
@@ -17,9 +17,7 @@ final class MemberNames: Sendable {
     /// The fields of log lines that may hold a member ID.
     private static let fields = ["member", "leader", "from", "to"]
 
-    /// Records the names of these members.
-    ///
-    /// A member that has never started has no name yet.
+    /// Records the members' names, skipping members that have never started and so have no name.
     func record(_ rows: [MemberRow]) {
         names.withLock { table in
             if table.count > MemberNames.countMax { table.removeAll() }

@@ -10,13 +10,13 @@ final class RateLimitedWarning: Sendable {
     private let logger: Logger
     private let rate: Mutex<LineRate>
 
-    /// - Parameter seconds: another interval than a minute.
+    /// - Parameter seconds: the minimum interval between log lines.
     init(_ logger: Logger, seconds: Int64 = 60) {
         self.logger = logger
         rate = Mutex(LineRate(linesMax: 1, intervalNanoseconds: seconds * 1_000_000_000))
     }
 
-    /// Logs it, unless this interval has had its line; the next one tells how many were left out.
+    /// Logs the warning at most once per interval; each line reports how many warnings were suppressed before it.
     func log(_ message: Logger.Message, _ metadata: Logger.Metadata, at now: Tick) {
         let nanoseconds = Int64(now.milliseconds) * 1_000_000
         guard let suppressed = rate.withLock({ $0.admit(at: nanoseconds) }) else { return }

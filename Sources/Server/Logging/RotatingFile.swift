@@ -1,6 +1,5 @@
-// RotatingFile.swift: a file that lines are appended to, and that makes way for a new one.
-// Belongs here: opening, rotating by size, opening anew after somebody else moved it. Never here: what
-// a line says. Owner: whoever made it guards it.
+// RotatingFile.swift: an append-only log file with rotation.
+// Belongs here: opening, rotating by size, reopening after external rotation. Never here: the content of lines.
 
 import Glibc
 internal import Settings
@@ -10,16 +9,16 @@ struct FileFailure: Error, Equatable, CustomStringConvertible {
     let description: String
 }
 
-/// An open file; not Sendable.
+/// An open log file; not thread-safe, so its owner must serialize access.
 final class RotatingFile {
     let path: String
     private let rotation: Rotation
     private var descriptor: Int32
     private var size = 0
-    /// The size above which the file makes way; greater than in `rotation` after an attempt that failed.
+    /// The size that triggers the next rotation; exceeds `rotation.bytesMax` after a failed rotation.
     private var nextRotation = 0
 
-    /// Opens or makes the file, with mode 0600.
+    /// Opens the file, or creates it with mode 0600.
     init(_ path: String, rotation: Rotation = .never) throws(FileFailure) {
         self.path = path
         self.rotation = rotation
@@ -31,10 +30,10 @@ final class RotatingFile {
         close(descriptor)
     }
 
-    /// Returns the descriptor, the size, and the size above which the file makes way.
+    /// Returns the descriptor, the file's size, and the size that triggers rotation.
     ///
-    /// Only a regular file under its own name ever does: others find a device, a pipe or a link by its name. Root in a
-    /// container would give /dev/stdout another one.
+    /// Only regular files are rotated, because other programs rely on the name of a device, pipe or symbolic link. For
+    /// example, root in a container would otherwise rename /dev/stdout.
     private static func open(
         _ path: String, _ rotation: Rotation
     ) throws(FileFailure) -> (Int32, Int, Int) {
@@ -49,16 +48,16 @@ final class RotatingFile {
         return (descriptor, regularSize(descriptor) ?? 0, rotation.bytesMax ?? .max)
     }
 
-    /// The size of an open file; nil if that is no regular one.
+    /// The size of an open file; nil if it is not a regular file.
     private static func regularSize(_ descriptor: Int32) -> Int? {
         var info = stat()
         guard fstat(descriptor, &info) == 0, info.st_mode & S_IFMT == S_IFREG else { return nil }
         return Int(info.st_size)
     }
 
-    /// Appends lines; false, with the reason in errno, if not all of them could be written.
+    /// Appends lines; returns false, with the reason in errno, if the write was incomplete.
     ///
-    /// A file then has none of them: on a full disk the next line would else go on in the midst of a torn one.
+    /// A partial write to a regular file is truncated, so that on a full disk the next line does not follow a torn one.
     func write(_ lines: [UInt8]) -> Bool {
         if size > 0, size + lines.count > nextRotation { rotate() }
         let count = Self.writeAll(lines, to: descriptor)
@@ -70,7 +69,7 @@ final class RotatingFile {
         return true
     }
 
-    /// Cuts the last bytes off a regular file; leaves errno as it is.
+    /// Removes the last `count` bytes of a regular file; preserves errno.
     private func truncateLast(_ count: Int) {
         let reason = errno
         if count > 0, let size = Self.regularSize(descriptor) {
@@ -79,9 +78,7 @@ final class RotatingFile {
         errno = reason
     }
 
-    /// Opens the path anew: whoever rotates files has given this one another name.
-    ///
-    /// If that fails the file stays the one that is open.
+    /// Reopens the path after the file was renamed; on failure, the old file stays open.
     func reopen() throws(FileFailure) {
         let fresh = try Self.open(path, rotation)
         close(descriptor)
@@ -105,12 +102,12 @@ final class RotatingFile {
             guard isMoved else { throw FileFailure(description: path) }
             try reopen()
         } catch {
-            // Lines go on into the file that is open; another try comes after as many bytes again.
+            // Keep writing to the open file, and retry after another `bytesMax` bytes.
             nextRotation = size + bytesMax
         }
     }
 
-    /// Removes the old files whose last line is older than they may be.
+    /// Removes rotated files that were last modified more than `rotation.daysMax` days ago.
     private func removeOldFiles() {
         guard let days = rotation.daysMax, rotation.backups > 0 else { return }
         let now = LogTimestamp.now().millisecondsSince1970 / 1000
@@ -122,9 +119,7 @@ final class RotatingFile {
         }
     }
 
-    /// Writes everything, whatever the number of calls it takes.
-    ///
-    /// - Returns: how many bytes were written: fewer after an error, which errno tells.
+    /// Writes all bytes, retrying short writes; returns the count written, which is less after an error (see errno).
     static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int {
         var done = 0
         while done < bytes.count {

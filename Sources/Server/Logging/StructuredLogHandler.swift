@@ -1,5 +1,5 @@
-// StructuredLogHandler.swift: swift-log's back end: levels, fields, one line per event. Belongs
-// here: gathering an event's fields. Never here: layout (LogLine.swift), output (LogSink.swift).
+// StructuredLogHandler.swift: the swift-log backend, which writes one line per event.
+// Belongs here: collecting an event's fields. Never here: layout (LogLine.swift), output (LogSink.swift).
 
 import Logging
 internal import Settings
@@ -14,7 +14,6 @@ struct StructuredLogHandler: LogHandler {
     private let sink: LogSink
     private let now: @Sendable () -> LogTimestamp
 
-    /// A handler over open outputs.
     init(
         level: Logger.Level, format: LogFormat, sink: LogSink,
         now: @escaping @Sendable () -> LogTimestamp = LogTimestamp.now
@@ -48,7 +47,7 @@ struct StructuredLogHandler: LogHandler {
 }
 
 extension LogSeverity {
-    /// The least level of swift-log that is still written.
+    /// The minimum swift-log level that is written.
     var loggerLevel: Logger.Level {
         switch self {
         case .debug: .debug

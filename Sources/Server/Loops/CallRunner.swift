@@ -1,6 +1,6 @@
-// CallRunner.swift: the one way into the services, whoever carries a call: gRPC or the JSON gateway.
-// Belongs here: what is counted of every call, what every call is checked for. Never here: carriers
-// (LoopRuntime.swift, Gateway/), services (Services/API).
+// CallRunner.swift: the common entry point to the services, for gRPC and for the JSON gateway.
+// Belongs here: the metrics and checks that apply to every call. Never here: transports (LoopRuntime.swift, Gateway/),
+// services (Services/API).
 
 internal import Calls
 internal import Etcd
@@ -16,10 +16,10 @@ final class CallRunner {
     private let observer: CallObserver
     private let activity: Activity
     private let loop: Int
-    /// Of the last call whose client told its release: mostly they are all the same.
+    /// Caches the counters for the last call's client version, which is usually the same for all calls.
     private var lastVersion: (name: String, unary: Counter, stream: Counter)
 
-    /// - Parameter loop: the number of its event loop.
+    /// - Parameter loop: the index of the event loop.
     init(
         router: RequestRouter, metrics: Metrics, observer: CallObserver,
         activity: Activity = Activity(),
@@ -35,7 +35,7 @@ final class CallRunner {
     private static func counters(
         of version: String, _ metrics: Metrics
     ) -> (name: String, unary: Counter, stream: Counter) {
-        // Anybody may send anything, before any login, and what was counted once is shown from then on.
+        // Sanitize the label: unauthenticated clients choose it, and a series is never removed.
         let isPlain =
             version.utf8.count <= versionBytesMax && version.utf8.allSatisfy(isPartOfVersion)
         let label = isPlain ? version : "other"
@@ -43,7 +43,7 @@ final class CallRunner {
         return (label, all.counter([label, "unary"]), all.counter([label, "stream"]))
     }
 
-    /// Releases of clients with longer names are counted together; the longest of etcd's own have 13 bytes.
+    /// Longer client versions are counted as "other"; the longest of etcd's own have 13 bytes.
     private static let versionBytesMax = 16
 
     private static func isPartOfVersion(_ byte: UInt8) -> Bool {
@@ -55,12 +55,10 @@ final class CallRunner {
         }
     }
 
-    /// The counters of the bytes that clients send and receive.
     var traffic: (received: Counter, sent: Counter) {
         (metrics.network.receivedBytes, metrics.network.sentBytes)
     }
 
-    /// A call arrived.
     func start(_ call: any ClientCall, _ method: Method, metadata: CallMetadata) {
         metrics.methods[method.rawValue].started.increment()
         let version = metadata.clientAPIVersion ?? "unknown"
@@ -72,7 +70,6 @@ final class CallRunner {
         router.start(call, method, needsLeader: metadata.hasLeader)
     }
 
-    /// A message arrived.
     func receive(_ call: any ClientCall, _ method: Method, _ message: [UInt8]) {
         count(method, message)
         observer.received(call, method, message)
@@ -91,15 +88,15 @@ final class CallRunner {
     private func countTimeToLive(_ message: [UInt8]) {
         do throws(WireError) {
             let request = try LeaseGrantRequest(decoding: message)
-            // What is refused for its length would drown all that was ever granted.
+            // Skip TTLs that are refused as too long, which would dominate the histogram's sum.
             guard request.ttl <= Executor.leaseTTLMax else { return }
             metrics.lease.ttlSeconds.observe(UInt64(max(0, request.ttl)))
         } catch {
-            // What can't be read has no time to live; the service answers it.
+            // A malformed request has no TTL to count; the service responds with the error.
         }
     }
 
-    /// Where the time of a method's calls goes, besides its own histogram.
+    /// The dedicated latency histogram of a method, or else its general gRPC histogram.
     private func histogram(of method: Method) -> Histogram? {
         switch method {
         case .snapshot: metrics.disk.snapshotSeconds
@@ -110,30 +107,28 @@ final class CallRunner {
         }
     }
 
-    /// The client will send no more.
     func halfClosed(_ work: CallWork) {
         router.halfClose(work)
     }
 
-    /// The call is gone.
     func canceled(_ work: CallWork) {
         router.cancel(work)
     }
 
-    /// The client has taken most of what was sent.
+    /// Called when the client has read most of the buffered responses.
     func drained(_ work: CallWork) {
         router.drained(work)
     }
 
-    /// The loop has dealt with what it read.
+    /// Called when the event loop has processed the input of a turn.
     func endTurn() { router.checkInvariants() }
 
-    /// A message of a stream was queued for the client.
+    /// Counts a stream message that was queued for the client.
     func sent(_ method: Method) {
         metrics.methods[method.rawValue].streamSent.increment()
     }
 
-    /// The call ended.
+    /// Records a finished call in the metrics, and reports it to the observer.
     func finished(_ call: any ClientCall, _ method: Method, _ code: GRPCCode) {
         let counts = metrics.methods[method.rawValue]
         counts.finished(code: Int(code.rawValue))

@@ -1,5 +1,5 @@
-// ClientPorts.swift: the ports for clients: opened when there is something to serve, drained at the end.
-// Belongs here: listeners. Never here: when they may open (Member/Host/ClientGate.swift), what is served (LoopSet,
+// ClientPorts.swift: the client ports, opened once the member can serve, and drained at shutdown.
+// Belongs here: listeners. Never here: when they may open (Member/Host/ClientGate.swift), the services (LoopSet,
 // Services/API).
 
 internal import Etcd
@@ -10,16 +10,15 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// The listeners for clients.
 final class ClientPorts {
     private let configuration: Configuration
     private let loops: LoopSet
     private let services: ServiceDependencies
     private let logger: Logger
-    /// What all ports for clients may have open.
+    /// The connection limit that all client ports share.
     private let allowance: ConnectionAllowance
     private var listeners: [Listener] = []
-    /// What serves clients, once the ports are open.
+    /// Nil until the ports are open.
     private var registry: HandlerRegistry?
 
     init(
@@ -36,7 +35,7 @@ final class ClientPorts {
     func open() throws(TransportError) {
         let client = try loops.registry(services: services)
         registry = client
-        // The registry holds the services, which hold the metrics: they must not hold it.
+        // Capture only the counters: the registry retains the metrics, so capturing it would create a retain cycle.
         let (network, counters) = (services.metrics.network, client.counters)
         network.receivedBytes.bind { counters.counts.messageBytesReceived }
         network.sentBytes.bind { counters.counts.messageBytesSent }
@@ -54,16 +53,15 @@ final class ClientPorts {
         }
     }
 
-    /// Has the ports for metrics and probes tell what is known, before there is anything for clients: whoever starts
-    /// members one after the other has to see what the first one waits for.
+    /// Serves metrics and probes before the client ports open, so that operators can see what a member waits for.
     func serveProbes() {
         guard !configuration.listenMetricsURLs.isEmpty else { return }
         loops.serveProbes(services: services)
     }
 
-    /// Ends streams, lets calls end, then closes.
+    /// Terminates streams, lets other calls finish, then closes the ports.
     ///
-    /// - Parameter awaitsCalls: whether the calls there are can still be answered.
+    /// - Parameter awaitsCalls: whether to wait for calls in flight; false if they can no longer complete.
     func close(awaitsCalls: Bool) {
         loops.serveProbes(services: nil)
         for listener in listeners { listener.drain() }
@@ -74,7 +72,7 @@ final class ClientPorts {
 }
 
 extension Configuration {
-    /// Opens a port for clients, or for metrics and probes; not on an event loop.
+    /// Opens a port for clients, or for metrics and probes; must not be called on an event loop.
     func listener(
         at endpoint: ClientListener, registry: HandlerRegistry, allowance: ConnectionAllowance
     ) throws(TransportError) -> Listener {
@@ -85,34 +83,33 @@ extension Configuration {
             servesRPC: endpoint.servesRPC, reusesPort: socketReusePort)
         settings.servesHTTP = endpoint.servesHTTP
         settings.acceptsPlainText = endpoint.plainURL != nil
-        // As k8s-dqlite's, which asks nobody who it is.
+        // Restrict the socket to its owner, as k8s-dqlite does, because its clients are not authenticated.
         if k8sDqlite.isOn { settings.socketMode = 0o600 }
         return try Listener.bind(settings, registry: registry, allowance: allowance)
     }
 
-    /// Where clients that show a member's certificate at the port for members are served, as dqlite's shell does; nil
-    /// if that port is for members alone.
+    /// The relay for clients, such as dqlite's shell, that connect to the peer port with a member's certificate; nil if
+    /// that port accepts only members.
     var peerPortCallers: PeerClientRelay? {
         guard k8sDqlite.isOn, let url = listenClientURLs.first else { return nil }
         return PeerClientRelay(servedAt: url.listenerAddress)
     }
 
-    /// How many connections all ports for metrics and probes may have open.
+    /// The connection limit that all metrics and probe ports share.
     ///
-    /// A part of their own: clients that take all places must not have the member restarted for its probes.
+    /// The limit is separate, so that clients cannot use up all connections, fail the probes and cause a restart.
     var probeConnectionsMax: Int {
         listenMetricsURLs.isEmpty ? 0 : DescriptorLimit.connectionsMax / 8
     }
 
-    /// The bounds of a client's connection.
     var connectionLimits: ConnectionLimits {
         var limits = ConnectionLimits()
         limits.hasSmallBuffers = memoryBudget.isTight
         limits.receiveMessageBytesMax = receiveMessageBytesMax
-        // The same request as JSON: base64 makes it a third larger, names a little more.
+        // A request is larger as JSON: base64 adds a third, and field names a little more.
         limits.httpBodyBytesMax = max(limits.httpBodyBytesMax, 2 * receiveMessageBytesMax)
         limits.advertisedStreamsMax = maxConcurrentStreams
-        // The greatest value is etcd's default, and no bound: what a client may cost needs one.
+        // etcd's default, the maximum value, means no limit; keep Transport's limit then, to bound a client's cost.
         if maxConcurrentStreams != .max { limits.liveStreamsMax = Int(maxConcurrentStreams) }
         limits.pingIntervalMinNanoseconds = keepaliveMinTime.nanosecondsClamped
         limits.keepaliveTimeNanoseconds = keepaliveInterval.nanosecondsClamped
@@ -120,7 +117,7 @@ extension Configuration {
         return limits
     }
 
-    /// Reads the files of TLS for clients, if any port needs them.
+    /// Validates the client TLS files, if any port uses TLS.
     func checkClientTLS() throws(TransportError) {
         let urls = clientListeners.map(\.url) + listenMetricsURLs
         if urls.contains(where: \.scheme.isSecure) { try clientTLS.check() }
@@ -145,10 +142,10 @@ extension EndpointURL {
     }
 }
 
-/// Opens the ports on a thread of its own, as soon as the replica has something to serve.
+/// Opens the client ports on a dedicated thread, as soon as the replica can serve requests.
 final class ClientPortOpener: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards every var but `thread` and `ports`, which belong to the owner
-    // and, until it ends, to the thread.
+    // @unchecked Sendable: `monitor` guards every var except `thread` and `ports`, which belong to the owner; the
+    // thread uses `ports` until it exits.
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     private var gate = ClientGate()
@@ -156,7 +153,7 @@ final class ClientPortOpener: @unchecked Sendable {
     private var thread: SystemThread?
     private var ports: ClientPorts?
 
-    /// The replica has something to serve.
+    /// Signals that the replica can serve requests.
     func allow(_ reason: ClientGate.Reason) {
         monitor.lock()
         defer { monitor.unlock() }
@@ -164,7 +161,7 @@ final class ClientPortOpener: @unchecked Sendable {
         changed.signal()
     }
 
-    /// - Parameter failed: told why a port can't be opened.
+    /// - Parameter failed: called if a port cannot be opened.
     func start(
         _ ports: ClientPorts, logger: Logger, failed: @escaping @Sendable (TransportError) -> Void
     ) {
@@ -191,7 +188,7 @@ final class ClientPortOpener: @unchecked Sendable {
         ports?.close(awaitsCalls: awaitsCalls)
     }
 
-    /// Waits until something can be served; false when the node stops before.
+    /// Waits until the ports may open; returns false if the node stops first.
     private func wait(_ logger: Logger) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

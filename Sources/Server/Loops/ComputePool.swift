@@ -1,13 +1,13 @@
-// ComputePool.swift: threads for work that takes long and waits for nothing: hashing passwords, signing.
-// Belongs here: the bound. Never here: what is computed (Member/Auth), whose passwords are hashed (Services/Auth).
-// Neither an event loop nor the replica may wait for a hash.
+// ComputePool.swift: threads for CPU-bound work, such as hashing passwords and signing.
+// Belongs here: the queue limit. Never here: the computations (Member/Auth), which passwords to hash (Services/Auth).
+// Neither an event loop nor the replica may block on a hash.
 
 internal import Member
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Runs work on threads of its own, a bounded number of pieces at a time.
+/// A thread pool with a bounded queue.
 final class ComputePool: Sendable {
     private let pool: NIOThreadPool
     private let waiting = Atomic<Int>(0)
@@ -17,7 +17,7 @@ final class ComputePool: Sendable {
         pool.start()
     }
 
-    /// Runs `work` and then, on a loop, `done`; false if too much waits already.
+    /// Runs `work` on the pool, then `done` on `loop`; returns false if the queue is full.
     func run(
         _ work: @escaping @Sendable () -> [UInt8]?, on loop: any EventLoop,
         then done: NIOLoopBound<([UInt8]?) -> Void>
@@ -37,7 +37,7 @@ final class ComputePool: Sendable {
         return true
     }
 
-    /// Ends the threads; what waits is dropped.
+    /// Stops the threads, and drops queued work.
     func stop() throws {
         try pool.syncShutdownGracefully()
     }

@@ -19,28 +19,27 @@ final class LoopMailbox: @unchecked Sendable {
     private let eventBytes = Atomic<Int>(0)
     private let events = Atomic<Int>(0)
     private let responseBytes = Atomic<Int>(0)
-    /// Takes the messages, on the loop; set there before the first is posted.
+    /// Handles each message on the loop; must be set on the loop before the first message is posted.
     var receiver: ((LoopMessage) -> Void)?
 
     init(loop: any EventLoop) {
         self.loop = loop
     }
 
-    /// Bytes of events that the loop has not taken yet.
+    /// Bytes of events that the loop has not processed yet.
     var eventBytesWaiting: Int { eventBytes.load(ordering: .relaxed) }
 
-    /// Events that the loop has not taken yet.
     var eventsWaiting: Int { events.load(ordering: .relaxed) }
 
-    /// Bytes of large responses that the loop has not taken yet.
+    /// Bytes of large responses that the loop has not processed yet.
     var responseBytesWaiting: Int { responseBytes.load(ordering: .relaxed) }
 
-    /// Counts a response that is about to be posted.
+    /// Adds a response that is about to be posted to `responseBytesWaiting`, if it is large.
     func expect(_ response: [UInt8]) {
         if response.count > ClientMemory.smallBytesMax { responseBytes.add(response.count) }
     }
 
-    /// Adds messages and wakes the loop if need be.
+    /// Moves the messages out of `batch`, and wakes the loop unless a wake-up is pending.
     func post(_ batch: inout [LoopMessage]) {
         for case .events(let batch) in batch {
             eventBytes.wrappingAdd(batch.byteCount, ordering: .relaxed)
@@ -65,7 +64,7 @@ final class LoopMailbox: @unchecked Sendable {
         swap(&drained, &messages)
         isScheduled = false
         monitor.unlock()
-        // Taken off the end: a message moves out of the array without counting references.
+        // Popping from the end moves each message out of the array without retains and releases.
         drained.reverse()
         while let message = drained.popLast() {
             if case .events(let batch) = message {
@@ -81,7 +80,7 @@ final class LoopMailbox: @unchecked Sendable {
     }
 }
 
-/// Collects what the replica says during one turn; confined to its thread.
+/// Buffers the replica's output during one turn; confined to the replica's thread.
 final class LoopDispatcher: ReplicaOutput {
     private let mailboxes: [LoopMailbox]
     private let peers: PeerNetwork
@@ -89,14 +88,14 @@ final class LoopDispatcher: ReplicaOutput {
     /// Bytes of events in `outgoing`, for each loop.
     private var outgoingEventBytes: [Int]
     private var traffic: [PeerTraffic] = []
-    /// When messages last left in the midst of a turn.
+    /// When messages were last sent in the middle of a turn.
     private var lastImmediateSend = Tick(milliseconds: 0)
     /// When the current turn began; nil between turns.
     var turnBegan: Tick?
     private let events: @Sendable (ReplicaEvent) -> Void
     let meter: ReplicaMeter
-    /// So soon after the last time, in milliseconds, nothing leaves in the midst of a turn: work is judged by what it
-    /// may take, and is done far sooner where the system has the database file in memory.
+    /// The minimum interval between sends in the middle of a turn; the replica requests them by worst-case work
+    /// estimates, which are far too high when the OS has cached the database file.
     private static let immediateSendIntervalMilliseconds: UInt64 = 5
 
     init(
@@ -145,7 +144,7 @@ final class LoopDispatcher: ReplicaOutput {
             traffic[index].add(message)
             peers.sendAtOnce(&traffic[index])
         }
-        // A client may hear that its lease was renewed, whose time is running already.
+        // Also deliver client responses, because the TTL of a renewed lease is already running.
         deliver()
     }
 
@@ -191,7 +190,7 @@ final class LoopDispatcher: ReplicaOutput {
         return traffic.count - 1
     }
 
-    /// Hands everything over, to the members first: they have the longer way.
+    /// Sends all buffered output, to peers first because their latency is higher.
     func flush() {
         for index in traffic.indices { peers.send(&traffic[index]) }
         deliver()

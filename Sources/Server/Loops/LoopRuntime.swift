@@ -1,5 +1,5 @@
 // LoopRuntime.swift: binds the services of one event loop to NIO, Transport and the replica's inbox.
-// Belongs here: adapters. Never here: behaviour (RequestRouter, Endpoints, WatchHub).
+// Belongs here: adapters. Never here: behavior (RequestRouter, Endpoints, WatchHub).
 
 internal import Calls
 internal import DequeModule
@@ -21,12 +21,12 @@ final class NIOLoopEnvironment: LoopEnvironment {
     private var outgoing: [ReplicaRequest] = []
     private(set) var turn: UInt64 = 0
     private var isFlushScheduled = false
-    /// Steps of long work that wait for their turn.
+    /// Queued steps of long-running work.
     private var steps = Deque<() -> Void>()
     private var isStepDue = false
-    /// Set while the transport hands in what it read: its end of turn flushes.
+    /// Set while the transport delivers input; `endOfTurn` will then call `flush`, so no flush needs scheduling.
     var isInTurn = false
-    /// Called for requests that the inbox had no room for.
+    /// Called for each request that the full inbox refused.
     var refused: ((ReplicaRequest) -> Void)?
 
     init(
@@ -40,7 +40,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
 
     var now: Tick { MonotonicClock.now }
 
-    /// The clock by which Transport says when calls began.
+    /// The clock that Transport uses for the start times of calls.
     var nowNanoseconds: Int64 { Int64(loop.now.uptimeNanoseconds) }
     var processorMilliseconds: UInt64 { CPUClock.threadMilliseconds }
 
@@ -102,11 +102,11 @@ final class NIOLoopEnvironment: LoopEnvironment {
         outgoing.append(request)
         guard !isInTurn, !isFlushScheduled else { return }
         isFlushScheduled = true
-        // Requests made outside a turn of the transport are handed over in a turn of their own.
+        // Outside a transport turn, `endOfTurn` is not called, so schedule a flush.
         later { [self] in flush() }
     }
 
-    /// Hands the requests of a turn to the replica, with one lock for all.
+    /// Submits the turn's requests to the replica, taking the inbox's lock once.
     func flush() {
         isFlushScheduled = false
         isInTurn = false
@@ -120,7 +120,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
     }
 }
 
-/// Answers the RPCs of one event loop.
+/// Handles the RPCs of one event loop.
 final class LoopRPCHandler: RPCHandler {
     private let calls: CallRunner
     private let environment: NIOLoopEnvironment
@@ -172,7 +172,7 @@ final class LoopRPCHandler: RPCHandler {
     }
 }
 
-/// Answers the HTTP requests of one event loop.
+/// Handles the HTTP requests of one event loop.
 final class LoopHTTPHandler: HTTPHandler {
     private let endpoints: Endpoints
 

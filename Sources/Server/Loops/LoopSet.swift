@@ -1,5 +1,5 @@
-// LoopSet.swift: the services of every event loop, made on their loops.
-// Belongs here: one RequestRouter, hub and store per loop, shared by all listeners. Never here: their behaviour.
+// LoopSet.swift: the services of every event loop, each created on its own loop.
+// Belongs here: one RequestRouter, WatchHub and LoopStore per loop, for all listeners. Never here: their behavior.
 
 internal import Calls
 internal import Etcd
@@ -13,7 +13,7 @@ internal import Services
 internal import Storage
 internal import Transport
 
-/// What the services of a loop are made of.
+/// The shared objects and settings from which each loop builds its services.
 struct ServiceDependencies: Sendable {
     let identity: Identity
     let limits: RouterLimits
@@ -37,9 +37,9 @@ struct ServiceDependencies: Sendable {
     let reporter: ClusterReporter
     let servesStatusPage: Bool
     let v2Hint: RateLimitedWarning
-    /// What the loops share of API v2; nil where it is not served.
+    /// Nil if API v2 is disabled.
     let v2: V2Statistics?
-    /// The same of the discovery service.
+    /// Nil if the discovery service is disabled.
     let discovery: V2Statistics?
 }
 
@@ -109,9 +109,9 @@ final class LoopServices {
 final class LoopSet: Sendable {
     let mailboxes: [LoopMailbox]
     private let group: MultiThreadedEventLoopGroup
-    // One a loop, each touched on its loop only.
+    // One box per loop, accessed only on that loop.
     private let services: [NIOLoopBoundBox<LoopServices?>]
-    /// What the ports for metrics and probes answer with; nothing as long as there are no services.
+    /// Each loop's endpoints for the metrics and probe ports; nil while there are no services.
     private let probes: [NIOLoopBoundBox<Endpoints?>]
 
     init(group: MultiThreadedEventLoopGroup) {
@@ -123,10 +123,10 @@ final class LoopSet: Sendable {
         probes = loops.map { .makeEmptyBox(valueType: Endpoints.self, eventLoop: $0) }
     }
 
-    /// The memory for connections to the ports of metrics and probes, which clients cannot use up.
+    /// Memory reserved for connections to the metrics and probe ports, so that clients cannot exhaust it.
     private static let probeBytes = 8 << 20
 
-    /// The handlers for the ports of metrics and probes, which are open without services too.
+    /// The handlers for the metrics and probe ports, which are open even while there are no services.
     func probeRegistry(logger: Logger) throws(TransportError) -> HandlerRegistry {
         try HandlerRegistry(
             group: group, methods: [], memory: ClientMemory(capacity: Self.probeBytes),
@@ -135,9 +135,7 @@ final class LoopSet: Sendable {
             report: TransportEvent.logging(to: logger))
     }
 
-    /// Has the ports for metrics and probes answer with what the services know.
-    ///
-    /// - Parameter dependencies: nil where there is nothing to ask any more.
+    /// Connects the metrics and probe ports to the services, or disconnects them if `dependencies` is nil.
     func serveProbes(services dependencies: ServiceDependencies?) {
         for (index, box) in probes.enumerated() {
             box.eventLoop.execute { [self] in
@@ -150,7 +148,7 @@ final class LoopSet: Sendable {
         }
     }
 
-    /// The handlers for the ports of clients.
+    /// The handlers for the client ports.
     func registry(services dependencies: ServiceDependencies) throws(TransportError) -> HandlerRegistry {
         try HandlerRegistry(
             group: group, methods: Method.table, memory: dependencies.memory.clients,
@@ -165,11 +163,11 @@ final class LoopSet: Sendable {
             report: TransportEvent.logging(to: dependencies.logger))
     }
 
-    /// Lets go of the services once nobody calls them any more.
+    /// Releases the services; call after the listeners have closed.
     func stop() {
         for box in services {
             box.eventLoop.execute {
-                // What waits in them holds them.
+                // Pending calls retain the services, so abandon them to break the cycle.
                 box.value?.router.abandon()
                 box.value = nil
             }
@@ -199,7 +197,7 @@ final class LoopSet: Sendable {
 }
 
 extension TransportEvent {
-    /// Logs events; of refusals that one host repeats, three in 30 seconds, and the number of the others.
+    /// Logs events; a refusal that repeats for one host is logged three times in 30 seconds, and otherwise counted.
     fileprivate static func logging(to logger: Logger) -> @Sendable (TransportEvent) -> Void {
         let repeats = PeerFailureThrottle(intervalNanoseconds: 30_000_000_000, reportsMax: 3)
         return { event in
@@ -214,7 +212,7 @@ extension TransportEvent {
         }
     }
 
-    /// What repetitions of a refused connection have in common; nil for other events.
+    /// The text of a refusal without the peer's port, which identifies repeats; nil for other events.
     private var refusalKey: String? {
         switch self {
         case .handshakeFailed(let peer, _), .plainTextOnTLS(let peer), .tlsOnPlainText(let peer):
@@ -224,7 +222,7 @@ extension TransportEvent {
         }
     }
 
-    // What any client can cause by hanging up is no news; what an operator can mend, or must know, is.
+    // Events that any client can cause by disconnecting are debug; those that need an operator are warnings.
     fileprivate var level: Logger.Level {
         switch self {
         case .connectionFailed, .protocolError, .connectionTimedOut: .debug

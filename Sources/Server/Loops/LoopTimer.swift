@@ -1,7 +1,7 @@
-// LoopTimer.swift: a timer that can be put off without waking its event loop.
-// Belongs here: when it goes off. Never here: what is done then.
-// An event loop's own timer goes off at the earliest moment that it was ever set to, though it was put off since: a
-// follower, whose next moment moves on with each heartbeat, would wake twice for each of them.
+// LoopTimer.swift: a timer that can be postponed without waking its event loop.
+// Belongs here: when the timer fires. Never here: the work that it triggers.
+// NIO's own timer wakes the loop at the earliest deadline that was ever scheduled, even if that was postponed since. A
+// follower postpones its deadline with each heartbeat, so it would wake twice per heartbeat.
 
 internal import CTimer
 internal import Glibc
@@ -12,9 +12,9 @@ internal import NIOPosix
 /// A timer of one event loop.
 final class LoopTimer: Sendable {
     fileprivate struct Setting {
-        /// When it goes off; the end of time for never.
+        /// `LoopTimer.never` if the timer is disarmed.
         var deadline = LoopTimer.never
-        /// When it was set to that.
+        /// When `deadline` was set.
         var setAt = Tick(milliseconds: 0)
     }
 
@@ -23,14 +23,14 @@ final class LoopTimer: Sendable {
     private let setting: NIOLoopBoundBox<Setting>
 
     fileprivate static let never = Tick(milliseconds: .max)
-    /// What lies further ahead than 139 years never comes: the system counts in nanoseconds.
+    /// Deadlines beyond 139 years count as never, so that the conversion to nanoseconds cannot overflow.
     private static let millisecondsMax: UInt64 = 1 << 42
-    /// The moment of a busy loop moves on with every turn, which is worth a system call only now and then.
+    /// A busy loop postpones its deadline in every turn, so the system call is made at most this often.
     private static let postponeIntervalMilliseconds: UInt64 = 50
 
-    /// Made on another thread than the loop's.
+    /// Creates the timer; must not be called on `loop`, because it blocks.
     ///
-    /// - Parameter fired: called on the loop, behind all that its connections have to say.
+    /// - Parameter fired: called on the loop, after pending input from its connections.
     init(on loop: any EventLoop, fired: @escaping @Sendable () -> Void) throws(NodeError) {
         let setting = NIOLoopBoundBox.makeBoxSendingValue(Setting(), eventLoop: loop)
         self.setting = setting
@@ -53,9 +53,9 @@ final class LoopTimer: Sendable {
         }
     }
 
-    /// Sets it to another moment; nil for never.
+    /// Sets the deadline; nil means never.
     ///
-    /// It may go off earlier, as it was set before: whoever is called looks whether it is time.
+    /// The timer may still fire at an earlier deadline, so the callback must check the time.
     func set(_ next: Tick?, now: Tick) {
         let next = next ?? Self.never
         let mayPostpone = now.since(setting.value.setAt) >= Self.postponeIntervalMilliseconds
@@ -64,10 +64,10 @@ final class LoopTimer: Sendable {
         setting.value.setAt = now
     }
 
-    /// When it goes off; the end of time for never.
+    /// When the timer fires next; the maximum `Tick` if it is disarmed.
     var deadline: Tick { setting.value.deadline }
 
-    /// Does not go off until it is set again.
+    /// Disarms the timer until it is set again.
     func clear() { set(Self.never) }
 
     private func set(_ next: Tick) {
@@ -80,7 +80,7 @@ final class LoopTimer: Sendable {
     func close() { channel.close(promise: nil) }
 }
 
-/// What reads the timer.
+/// Handles expirations of the timerfd.
 private final class TimerHandler: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 

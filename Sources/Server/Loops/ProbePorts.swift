@@ -1,20 +1,19 @@
-// ProbePorts.swift: the ports for metrics and probes, open from before a node exists until it stops.
-// Belongs here: listening, and who answers. Never here: the answers (HTTP/Endpoints.swift), certificates and bounds,
-// which are those of the ports for clients (ClientPorts.swift).
-// Why so early: to install a snapshot, or to be taken in by a cluster, takes minutes. A kubelet that got no answer to
-// /livez ended the process meanwhile, and the next one began from the beginning. Between two nodes of one process the
-// ports are closed for milliseconds, which probes forgive: they ask again before they have anything ended.
+// ProbePorts.swift: the ports for metrics and probes, open from before a node is created until it stops.
+// Belongs here: listeners and their handlers. Never here: the responses (HTTP/Endpoints.swift), certificates and
+// limits, which are the same as for the client ports (ClientPorts.swift).
+// The ports open early because installing a snapshot or joining a cluster can take minutes, and a kubelet that gets no
+// response to /livez would restart the process each time. When the process replaces its node, the ports close for
+// milliseconds, which is harmless because probes retry before they kill a process.
 
 internal import Logging
 internal import NIOCore
 internal import Settings
 internal import Transport
 
-/// The listeners for metrics and probes.
 final class ProbePorts {
     private var listeners: [Listener] = []
 
-    /// Opens the ports; until `LoopSet.serveProbes` they tell that the process lives, and nothing else.
+    /// Opens the ports; until `LoopSet.serveProbes` is called, they report only liveness.
     init(_ configuration: Configuration, loops: LoopSet, logger: Logger) throws(NodeError) {
         guard !configuration.listenMetricsURLs.isEmpty else { return }
         let allowance = ConnectionAllowance(max: configuration.probeConnectionsMax) {
@@ -35,17 +34,17 @@ final class ProbePorts {
         }
     }
 
-    /// Closes the ports; not on an event loop, and while these still run.
+    /// Closes the ports; must be called while the event loops still run, but not on one of them.
     func close() {
         for listener in listeners { listener.close() }
     }
 }
 
-/// Answers the requests of one event loop that come by these ports.
+/// Handles one event loop's requests to the metrics and probe ports.
 final class ProbeHandler: HTTPHandler {
     private let endpoints: NIOLoopBoundBox<Endpoints?>
 
-    /// - Parameter endpoints: empty as long as there is no store.
+    /// - Parameter endpoints: holds nil while the member has no store.
     init(_ endpoints: NIOLoopBoundBox<Endpoints?>) {
         self.endpoints = endpoints
     }
@@ -58,7 +57,7 @@ final class ProbeHandler: HTTPHandler {
     }
 }
 
-/// Stands where a handler of RPCs is due: these ports serve none, so it is never called.
+/// A placeholder for ports that serve no RPCs; never called.
 final class NoRPCHandler: RPCHandler {
     func start(_ call: RPCCall) {}
     func received(_ call: RPCCall, _ message: [UInt8]) {}

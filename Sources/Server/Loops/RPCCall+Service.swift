@@ -1,12 +1,12 @@
-// RPCCall+Service.swift: gRPC calls as the services see them.
-// Belongs here: what of the transport stands for what. Never here: running them (CallRunner.swift).
+// RPCCall+Service.swift: adapts Transport's gRPC calls to the call interface that the services use.
+// Belongs here: the conformances. Never here: running calls (CallRunner.swift).
 
 internal import Calls
 internal import Member
 internal import Services
 internal import Transport
 
-/// What a call is doing, as its carrier keeps it, which does not know the services.
+/// Boxes a `CallWork` for the untyped `context` of a call, since Transport cannot import the services.
 private final class CallWorkBox {
     let work: CallWork
 
@@ -26,7 +26,7 @@ extension RPCCall: ServiceCall {
 
     var work: CallWork {
         get {
-            // Nobody else sets it, and a cast that is checked costs a keep-alive a twentieth.
+            // Only the setter below assigns `context`, and a checked cast would add 5% to the cost of a keepalive.
             context.map { unsafeDowncast($0, to: CallWorkBox.self).work } ?? .none
         }
         set {

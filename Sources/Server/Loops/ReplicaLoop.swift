@@ -1,14 +1,14 @@
-// ReplicaLoop.swift: the replica's event loop: has it take its turns, and hands out what it says.
-// Belongs here: waking, the clock. Never here: what a turn consists of (HostedMember), any decision (Replica).
-// The loop is that of the connections between members: what one of them says is read, decided on and answered
-// by one wake-up of one thread. Waking costs more than most of what is done then.
+// ReplicaLoop.swift: the replica's event loop, which runs its turns and sends its output.
+// Belongs here: wake-ups and the clock. Never here: the steps of a turn (HostedMember), any decision (Replica).
+// Peer connections run on the same loop, so that reading, processing and responding to a message takes a single wake-up
+// of one thread. A wake-up usually costs more than the processing.
 
 package import Machine
 package import Member
 internal import NIOCore
 
 extension MonotonicClock {
-    /// The time as decisions know it.
+    /// The current time in milliseconds, the resolution that the replica uses.
     package static var now: Tick { Tick(milliseconds: nanoseconds / 1_000_000) }
 }
 
@@ -20,13 +20,12 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
     private let checkpointer: Checkpointer
     private let loop: any EventLoop
     private var slowTurns: SlowTurnLogger
-    /// When the present turn began.
     private var turnStart = Tick(milliseconds: 0)
-    /// For when nothing comes; nil before the start and after the end.
+    /// Wakes the replica when no input arrives; nil before `start` and after `stop`.
     private var timer: LoopTimer?
-    /// The turn that follows a long one.
+    /// The turn that is scheduled after a long turn, once the connections have been read.
     private var deferredTurn: Scheduled<Void>?
-    /// How long the connections are read after a long turn: enough for some MiB.
+    /// The pause for reading connections after a long turn; enough for several MiB.
     private static let readingTime = TimeAmount.milliseconds(5)
 
     init(
@@ -40,18 +39,18 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         self.loop = loop
     }
 
-    /// Begins; what was added before waits for it.
+    /// Starts the replica; input that arrived earlier is processed afterward.
     func start() throws(NodeError) {
         let timer = try LoopTimer(on: loop) { [weak self] in self?.turnIfDue() }
         loop.execute { [self] in
             self.timer = timer
-            // A start is no slow request: nothing that begins in the future is late.
+            // A start time in the future keeps startup from being logged as a slow turn.
             turnStart = Tick(milliseconds: .max)
             member.start(on: self)
         }
     }
 
-    /// Ends it after what is in hand; from another thread.
+    /// Stops the replica after its current turn; blocks, so must be called from another thread.
     func stop() {
         do {
             try loop.submit { [self] in
@@ -65,13 +64,13 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         }
     }
 
-    /// What `ReplicaInbox` calls when something came.
+    /// Called by `ReplicaInbox` when input arrives.
     func wake() {
         loop.execute { [self] in turn() }
     }
 
     private func turn() {
-        // What came before the start, or during a long turn, waits for the turn that is about to come.
+        // Before the start, or while a turn is deferred, the upcoming turn will process the input.
         guard timer != nil, deferredTurn == nil else { return }
         turnStart = now
         dispatcher.meter.woke(
@@ -95,7 +94,7 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         switch next {
         case .soon: wake()
         case .afterReading:
-            // Tasks that are due would run before the connections are read.
+            // Use a delay, because an immediate task would run before the connections are read.
             timer?.clear()
             deferredTurn = loop.scheduleTask(in: Self.readingTime) { [self] in
                 deferredTurn = nil
@@ -107,7 +106,6 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
 
     func resumeCheckpoints() { checkpointer.resume() }
 
-    /// Takes a turn if it is time for one.
     private func turnIfDue() {
         guard let timer, deferredTurn == nil else { return }
         let deadline = member.replica.nextWake

@@ -1,5 +1,5 @@
-// ReplicaMeter.swift: how long the replica's work takes, and what it did besides answering. Warns of late heartbeats.
-// Belongs here: the clock around what the replica says it does. Never here: the work (Member/Replica).
+// ReplicaMeter.swift: metrics for the replica's requests and background work, and warnings about late heartbeats.
+// Belongs here: timing the activities that the replica reports. Never here: the work (Member/Replica).
 
 internal import Logging
 internal import Machine
@@ -17,7 +17,7 @@ final class ReplicaMeter {
     private var compactionStartedAt: UInt64?
 
     /// - Parameters:
-    ///   - slowApply: `--warning-apply-duration`; zero for none.
+    ///   - slowApply: `--warning-apply-duration`; zero disables the slow apply count.
     ///   - heartbeatMilliseconds: `--heartbeat-interval`.
     init(
         metrics: Metrics, logger: Logger, slowApply: Duration, heartbeatMilliseconds: UInt64
@@ -44,13 +44,13 @@ final class ReplicaMeter {
     func observe(at event: ReplicaEvent) {
         switch event {
         case .compacted: compacted()
-        // What is left of a compaction is the next leader's work.
+        // The next leader finishes an interrupted compaction.
         case .leaderChanged: compactionStartedAt = nil
         default: break
         }
     }
 
-    /// A compaction has removed its last row.
+    /// Records that a compaction has removed its last row.
     private func compacted() {
         metrics.mvcc.compactionLastSeconds.set(WallClock.secondsSince1970)
         guard let startedAt = compactionStartedAt else { return }
@@ -59,11 +59,11 @@ final class ReplicaMeter {
             nanoseconds: MonotonicClock.nanoseconds - startedAt)
     }
 
-    /// The thread should have turned at `due`; what was due to others then left late.
+    /// Counts and logs a late heartbeat if the leader woke more than one heartbeat interval after `due`.
     func woke(due: Tick?, now: Tick, sendsHeartbeats: Bool) {
         guard sendsHeartbeats, let due, now.since(due) > heartbeatMilliseconds else { return }
         metrics.server.heartbeatSendFailures.increment()
-        // Scripts look for the words before the colon, which are etcd's.
+        // The text before the colon matches etcd's, because scripts search for it.
         lateHeartbeats.log(
             """
             leader failed to send out heartbeat on time: the host is overloaded or was paused, or a request took \
@@ -77,7 +77,6 @@ final class ReplicaMeter {
 }
 
 extension ReplicaMeter {
-    /// Measures by what the flags say.
     convenience init(_ configuration: Configuration, metrics: Metrics, logger: Logger) {
         self.init(
             metrics: metrics, logger: logger, slowApply: configuration.warningApplyDuration,

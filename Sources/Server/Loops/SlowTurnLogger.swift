@@ -1,6 +1,5 @@
-// SlowTurnLogger.swift: says when carrying out requests took too long.
-// Belongs here: the limit and the line. Never here: what is carried out (Replica), counting slow requests
-// (ReplicaMeter.swift).
+// SlowTurnLogger.swift: logs a warning when executing requests takes too long.
+// Belongs here: the threshold and the message. Never here: execution (Replica), the metric (ReplicaMeter.swift).
 // Source: etcd's --warning-apply-duration, whose line "apply request took too long" scripts look for.
 
 internal import Logging
@@ -8,19 +7,18 @@ internal import Machine
 internal import Member
 internal import Storage
 
-/// Looks at the time that turns of the replica take; confined to its loop.
+/// Logs slow turns of the replica; confined to the replica's loop.
 struct SlowTurnLogger {
     private let limitMilliseconds: UInt64
     private let logger: Logger
     private var rate = LineRate()
 
-    /// - Parameter limit: turns that take longer are logged; zero for none.
+    /// - Parameter limit: longer turns are logged; zero disables the warning.
     init(limit: Duration, logger: Logger) {
         limitMilliseconds = limit > .zero ? UInt64(max(1, limit.milliseconds)) : .max
         self.logger = logger
     }
 
-    /// Looks at a turn that ends now.
     mutating func logIfSlow(since began: Tick, requests: [ReplicaRequest]) {
         let now = MonotonicClock.now
         let elapsed = now.since(began)

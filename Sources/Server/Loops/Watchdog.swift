@@ -1,7 +1,7 @@
-// Watchdog.swift: notices event loops that no longer react: a disk that never gives a page back, a mistake in the
-// program. Connections stay open all the while, and the last leader stays known.
-// Belongs here: asking loops, counting, telling. Never here: ending the process. That is up to who runs it: a kubelet
-// by /livez (HTTP/Endpoints.swift), systemd by WatchdogSec= (ServiceManager.swift).
+// Watchdog.swift: detects event loops that are unresponsive because of a hung disk read or a bug.
+// Belongs here: pinging loops, and reporting. Never here: killing the process, which is left to the supervisor: a
+// kubelet through /livez (HTTP/Endpoints.swift), or systemd through WatchdogSec= (ServiceManager.swift).
+// A hung loop is otherwise hard to notice, because its connections stay open and the last leader stays known.
 
 internal import Logging
 internal import Machine
@@ -11,15 +11,15 @@ internal import NIOPosix
 internal import Storage
 internal import Synchronization
 
-/// Asks all event loops of a node now and then to do nothing, and remembers which have not done so.
+/// Periodically pings all event loops of a node, and tracks which have not responded.
 ///
-/// Confined to the thread that gives it turns, which must be none of theirs. It counts looks, not time: a machine
-/// that was paused for hours wakes up to one look.
+/// Confined to the thread that calls `turn`, which must not be a watched loop. It counts checks rather than time, so a
+/// host that was paused for hours misses at most one check.
 final class Watchdog {
     private struct WatchedLoop {
         let loop: any EventLoop
         let ping = Ping()
-        /// Looks in a row that found no answer.
+        /// Consecutive checks that found the ping unacknowledged.
         var missed = 0
     }
 
@@ -27,9 +27,9 @@ final class Watchdog {
         let isAcknowledged = Atomic<Bool>(true)
     }
 
-    /// From one look to the next at least, by the monotonic clock: each wakes threads that would sleep.
+    /// The minimum time between checks; long because each check wakes idle threads.
     static let checkIntervalNanoseconds: UInt64 = 20_000_000_000
-    /// No work of a loop goes on for so many looks: the greatest request takes seconds.
+    /// A loop is considered hung after this many missed checks; even the largest request takes only seconds.
     private static let missedMax = 3
 
     private var watched: [WatchedLoop]
@@ -42,7 +42,7 @@ final class Watchdog {
 
     /// - Parameters:
     ///   - loops: the replica's, then those of clients.
-    ///   - keepaliveNanoseconds: how often to call `sendKeepalive` while all loops react; nil for never.
+    ///   - keepaliveNanoseconds: how often to call `sendKeepalive` while all loops respond; nil for never.
     init(
         loops: [any EventLoop], status: SharedStatus, logger: Logger, keepaliveNanoseconds: UInt64?,
         sendKeepalive: @escaping () -> Void
@@ -54,15 +54,12 @@ final class Watchdog {
         self.sendKeepalive = sendKeepalive
     }
 
-    /// What a loop is called, by its place among those of its node.
+    /// The name of a loop in messages, by its index in `loops`.
     static func name(of loop: Int) -> String {
         loop == 0 ? "the replica loop" : "client loop \(loop)"
     }
 
-    /// Does what is due.
-    ///
-    /// - Parameter now: of the monotonic clock, in nanoseconds.
-    /// - Returns: when there is something to do again.
+    /// Runs the check and sends the keepalive if they are due; returns when to call again, in monotonic nanoseconds.
     @discardableResult
     func turn(now: UInt64 = MonotonicClock.nanoseconds) -> UInt64 {
         if now >= nextCheck {
@@ -102,7 +99,7 @@ final class Watchdog {
 }
 
 extension ServerNode {
-    /// Looks after the loops of this node, from its start until just before its stop.
+    /// Creates a watchdog for this node's loops, to be used from the node's start until just before it stops.
     func makeWatchdog() -> Watchdog {
         Watchdog(
             loops: Array(peerGroup.makeIterator()) + Array(group.makeIterator()), status: status,

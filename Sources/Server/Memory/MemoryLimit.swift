@@ -1,5 +1,5 @@
 // MemoryLimit.swift: how much memory the process may use.
-// Belongs here: reading its cgroup's limit and the machine's size. Never here: dividing it (MemoryBudget.swift).
+// Belongs here: reading the cgroup limit and the host's memory size. Never here: dividing it (MemoryBudget.swift).
 // Source: memory.max and memory.high in the kernel's description of cgroup v2; memory.limit_in_bytes in v1.
 
 internal import Settings
@@ -7,21 +7,21 @@ internal import Member
 internal import Glibc
 
 enum MemoryLimit {
-    /// The lowest limit of the process's control group and those above it; nil if there is none.
+    /// The lowest limit of the process's cgroup and its ancestors; nil if there is none.
     static let ofControlGroup = bytes(reading: ProcessStatistics.text(of:))
 
-    /// Half of the machine's memory, which other programs and the kernel's file cache need too.
+    /// Half of the host's memory; the rest is left for other programs and the kernel's page cache.
     static let ofMachine =
         Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))) / 2
 
-    /// - Parameter text: the content of a file; empty if it does not exist.
+    /// - Parameter text: returns the contents of a file, or an empty string if the file does not exist.
     static func bytes(reading text: (String) -> String) -> Int? {
         var files: [String] = []
         for line in text("/proc/self/cgroup").split(separator: "\n") {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard fields.count == 3 else { continue }
             let names = fields[2].split(separator: "/")
-            // A container sees its own group as the root of the mount, whatever path it is told.
+            // Include the mount's root, where a container finds its own cgroup regardless of the listed path.
             let groups = (0...names.count).map { names.prefix($0).map { "/\($0)" }.joined() }
             if fields[1].isEmpty {
                 files += groups.flatMap { group in
@@ -38,11 +38,11 @@ enum MemoryLimit {
 }
 
 extension Configuration {
-    /// The budget under the lower of `--martlet-memory-limit` and the cgroup's limit, or else by the machine's memory.
+    /// The budget for the lower of `--martlet-memory-limit` and the cgroup limit, or else for half the host's memory.
     var memoryBudget: MemoryBudget {
         let given = memoryLimitBytes > 0 ? Int(clamping: memoryLimitBytes) : nil
         let machine = MemoryLimit.ofMachine > 0 ? MemoryLimit.ofMachine : nil
-        // A cgroup may allow more than the machine has.
+        // Ignore a cgroup limit that exceeds the host's memory.
         let group = MemoryLimit.ofControlGroup.flatMap { $0 < 2 * MemoryLimit.ofMachine ? $0 : nil }
         let limit = [given, group].compactMap { $0 }.min() ?? machine
         return MemoryBudget(limitBytes: limit.map { max($0, MemoryBudget.limitBytesMin) })

@@ -1,5 +1,5 @@
 // MemoryMetrics.swift: the metrics of the memory budget.
-// Belongs here: their names, and what each reads. Never here: counting (ClientMemory.swift).
+// Belongs here: their names and sources. Never here: accounting (ClientMemory.swift).
 
 internal import Calls
 internal import Member

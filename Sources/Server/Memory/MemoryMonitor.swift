@@ -1,6 +1,6 @@
 // MemoryMonitor.swift: measures the process's memory, returns idle memory to the system, and corrects the accounting.
 // Belongs here: the allocator's settings, and the thread that checks. Never here: the shares (MemoryBudget.swift).
-// Source: mallopt(3), proc_pid_statm(5). Charges do not show fragmentation, so the resident size is the last defense.
+// Source: mallopt(3), proc_pid_statm(5). The accounting misses fragmentation, so the resident size is checked too.
 
 internal import CMalloc
 internal import Calls
@@ -19,18 +19,18 @@ final class MemoryMonitor: @unchecked Sendable {
     private let status: SharedStatus
     private let stopping = StopSignal()
     private var thread: SystemThread?
-    /// What the page table and leases take from the memory of clients.
+    /// Memory that the page table and leases use beyond their share, charged to the clients' share.
     private let overflow: MemoryCharge
     private let tooSmall: RateLimitedWarning
     private var lastRelease = MonotonicClock.now
 
-    /// Memory that was idle for so long is released.
+    /// Idle memory is released at least this often.
     private static let idleMilliseconds: UInt64 = 10_000
 
-    /// Configures the allocator; the first call precedes the first thread.
+    /// Configures malloc; the first call must happen before any thread starts.
     ///
-    /// By default, the allocator moves large blocks to its heaps once it has freed one. Under a burst of 1 MiB values
-    /// the heaps then grew to four times what was in use. A mapped block costs a few dozen microseconds more.
+    /// By default, glibc raises its mmap threshold after it frees a large block. A burst of 1 MiB values then grows the
+    /// heaps to four times the memory in use. A mapped block costs only a few dozen microseconds more.
     static func configureAllocator(for budget: MemoryBudget = MemoryBudget()) {
         mallopt(M_MMAP_THRESHOLD, budget.isTight ? 256 << 10 : 1 << 20)
         mallopt(M_TRIM_THRESHOLD, Int32(budget.allocatorBytes))
@@ -67,7 +67,7 @@ final class MemoryMonitor: @unchecked Sendable {
             resident = Self.residentBytes()
         }
         clients.update(freeBytes: limit / 100 * 85 - resident)
-        // Memory is allocated at about one MiB per millisecond at most, but an idle member should sleep.
+        // Allocation runs at up to about 1 MiB per ms, so sleep 1 ms per MiB of headroom, or 1 s if the member is idle.
         let isIdle = resident < limit / 2 && clients.usedBytes < clients.capacity / 4
         return isIdle ? 1000 : UInt64(min(max((limit / 10 * 7 - resident) >> 20, 20), 1000))
     }
@@ -87,7 +87,7 @@ final class MemoryMonitor: @unchecked Sendable {
             at: MonotonicClock.now)
     }
 
-    /// The resident pages that no file backs; 0 without /proc.
+    /// Resident anonymous memory; 0 if /proc is unavailable.
     private static func residentBytes() -> Int {
         let fields = ProcessStatistics.text(of: "/proc/self/statm").split(separator: " ").map {
             Int($0) ?? 0

@@ -1,4 +1,4 @@
-// ShortageLog.swift: tells operators what was canceled, refused or queued for lack of memory.
+// ShortageLog.swift: logs what was canceled, refused or queued for lack of memory.
 // Belongs here: the names and the texts of the causes. Never here: deciding any of it (MemoryAccount.swift).
 
 internal import Calls
@@ -7,13 +7,13 @@ internal import Machine
 internal import Member
 internal import Synchronization
 
-/// Logs each cause once in ten seconds, and remembers when it last occurred; thread-safe.
+/// Logs each cause at most once in ten seconds, and remembers when it last occurred; thread-safe.
 final class ShortageLog: Sendable {
     private let warnings: [RateLimitedWarning]
     private let lastSeen = Mutex([Tick?](repeating: nil, count: MemoryShortage.allCases.count))
     private let limitBytes: Int
 
-    /// For so long a cause is part of the member's report.
+    /// How long a cause stays in the member's status report.
     private static let recentMilliseconds: UInt64 = 60_000
 
     init(_ budget: MemoryBudget, logger: Logger) {
@@ -39,7 +39,7 @@ final class ShortageLog: Sendable {
 }
 
 extension MemoryShortage {
-    /// Its name in logs, metrics and reports.
+    /// The cause's name in logs, metrics and reports.
     var name: String {
         switch self {
         case .slowClient: "slow-client"

@@ -1,5 +1,5 @@
-// Activity.swift: what each client asks for, and how far the store was a while ago: the figures of `martlet top`.
-// Belongs here: counting that costs a call nothing one could measure. Never here: showing it (Query/).
+// Activity.swift: per-client request counts and revision samples, the data for `martlet top`.
+// Belongs here: counting, at negligible cost per call. Never here: display (Query/).
 
 internal import Calls
 internal import Etcd
@@ -8,11 +8,11 @@ internal import Query
 internal import Services
 internal import Synchronization
 
-/// Clients and revisions of a member.
+/// A member's recent client activity; thread-safe.
 final class Activity: Sendable {
     typealias Counts = MemberStatistics.Counts
 
-    /// Calls of one client on one event loop, which alone writes the numbers.
+    /// The counters of one client on one event loop; only that loop writes them.
     private final class Account: Sendable {
         private let requests = Atomic<Int64>(0)
         private let receivedBytes = Atomic<Int64>(0)
@@ -25,7 +25,7 @@ final class Activity: Sendable {
                 sentBytes.load(ordering: .relaxed), microseconds.load(ordering: .relaxed))
         }
 
-        /// Loads and stores: a locked addition takes longer, and nobody else writes.
+        /// Uses loads and stores, which are faster than atomic additions and safe with a single writer.
         func add(_ counts: Counts) {
             let sum = self.counts &+ counts
             requests.store(sum[0], ordering: .relaxed)
@@ -48,29 +48,29 @@ final class Activity: Sendable {
 
     private struct State {
         var accounts: [AccountKey: Account] = [:]
-        /// The last two; at first the start, when no revision is known.
+        /// The last two samples; initially a placeholder for the start time, with no known revision.
         var samples = [Sample(revision: .max, counts: [:])]
 
-        /// Makes room: forgets who has no connection and asked for nothing since the only note.
+        /// Removes clients that have no connection and have made no request since the oldest sample.
         mutating func evictIdle() {
             guard let sampled = samples.first?.counts else { return }
             for (key, counts) in sampled where accounts[key]?.counts == counts {
                 guard isKnownUniquelyReferenced(&accounts[key]) else { continue }
                 accounts[key] = nil
-                // Who comes back begins at zero.
+                // A client that returns starts counting from zero.
                 samples[0].counts[key] = nil
             }
         }
     }
 
-    /// Between two notes; figures are of at least this time, but for the first.
+    /// The time between samples; statistics cover at least this long, except just after the start.
     static let intervalSeconds: Int64 = 30
-    /// Clients that are told apart; those beyond are counted together.
+    /// Maximum number of separate accounts; further clients are counted together.
     private static let clientsMax = 1000
 
     private let state = Mutex(State())
 
-    /// Notes where the store is now; once in an interval.
+    /// Samples the revision and all counters; call every `intervalSeconds`.
     func recordSample(_ revision: Int64) {
         guard revision > 0 else { return }
         state.withLock { state in
@@ -82,7 +82,7 @@ final class Activity: Sendable {
         }
     }
 
-    /// What came since the note before the last.
+    /// The activity since the older of the two samples.
     var statistics: MemberStatistics {
         state.withLock { state in
             let former = state.samples[0]
@@ -97,11 +97,11 @@ final class Activity: Sendable {
         }
     }
 
-    /// Counts a call that ended.
+    /// Counts a finished call.
     ///
     /// - Parameters:
-    ///   - loop: the event loop that calls this.
-    ///   - user: who makes it; asked once for each connection.
+    ///   - loop: the index of the calling event loop.
+    ///   - user: returns the caller's user name; evaluated once per connection.
     func count(
         _ call: any ClientCall, _ method: Method, nanoseconds: UInt64, on loop: Int,
         user: () -> String?
@@ -111,7 +111,7 @@ final class Activity: Sendable {
         if let known = load.account as? Account {
             account = known
         } else {
-            // Before a login nobody knows who it is.
+            // The user is unknown until the login has finished.
             guard method != .authenticate else { return }
             let address = call.remoteAddress
             let client = MemberStatistics.Client(
@@ -120,7 +120,7 @@ final class Activity: Sendable {
             account = open(client, loop)
             load.account = account
         }
-        // What waits by its nature costs nothing while it does.
+        // Streams and long-lived calls mostly wait, so their duration does not count as work.
         let isWork = method.kind == .unary && !method.isLongLived
         account.add(
             Counts(

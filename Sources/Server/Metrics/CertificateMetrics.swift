@@ -1,5 +1,5 @@
 // CertificateMetrics.swift: when the certificates in use expire.
-// Belongs here: that family. Never here: reading the files (Configuration+Certificates.swift).
+// Belongs here: the expiry metric. Never here: reading the files (Configuration+Certificates.swift).
 
 import Synchronization
 
@@ -9,7 +9,6 @@ final class CertificateMetrics: Sendable {
 
     func set(_ reports: [CertificateReport]) { certificates.withLock { $0 = reports } }
 
-    /// Adds the family.
     func register(_ registry: inout MetricRegistry) {
         var family = MetricFamily(
             name: "martlet_certificate_expiry_timestamp_seconds",

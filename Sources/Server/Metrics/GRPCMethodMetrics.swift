@@ -1,12 +1,12 @@
-// GRPCMethodMetrics.swift: the grpc_server_* metrics, one set of counters per method. Belongs here:
-// method labels, status codes as labels. Never here: when a call starts or ends (Runtime/). All
-// series exist with 0 from the start, so that rates over them are right from the first call on.
+// GRPCMethodMetrics.swift: the grpc_server_* metrics, with one set of counters per method.
+// Belongs here: method and status code labels. Never here: when a call starts or finishes (CallRunner.swift).
+// All series exist from startup with the value 0, so that rates include the first call.
 
 internal import Etcd
 internal import Member
 import Synchronization
 
-/// A method as the labels of its metrics name it.
+/// The labels that identify a gRPC method in metrics.
 struct MetricMethod: Sendable, Hashable {
     /// The label grpc_type.
     enum Kind: String, Sendable {
@@ -17,11 +17,10 @@ struct MetricMethod: Sendable, Hashable {
 
     /// The full service name.
     let service: String
-    /// The bare method name.
     let method: String
     let kind: Kind
 
-    /// A method by its path, "/service/method".
+    /// Parses a path of the form "/service/method".
     init(path: String, kind: Kind) {
         let (service, method) = String(path.drop { $0 == "/" }).splitOnce(at: "/")
         self.service = service
@@ -29,11 +28,10 @@ struct MetricMethod: Sendable, Hashable {
         self.kind = kind
     }
 
-    /// The path in a request.
     var path: String { "/\(service)/\(method)" }
 }
 
-/// The names that label grpc_code takes, in the order of the codes' numbers.
+/// The values of the label grpc_code, indexed by status code.
 enum MetricCode {
     static let names = [
         "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound",
@@ -42,16 +40,16 @@ enum MetricCode {
     ]
 }
 
-/// What is counted for one method; all calls from any thread.
+/// The counters of one method; thread-safe.
 ///
-/// A unary call costs two increments, `started` and ``finished(code:)``: its messages follow from
-/// them, one received per call and one sent per success. Streams count their messages one by one.
+/// A unary call costs two increments, `started` and ``finished(code:)``. Its message counts are derived from them: one
+/// received per call, and one sent per success. Streams count each message.
 final class GRPCMethodMetrics: Sendable {
     let method: MetricMethod
     let started = Counter()
     let streamReceived = Counter()
     let streamSent = Counter()
-    /// The time from start to end; nil unless `--metrics=extensive`.
+    /// Call latency; nil unless `--metrics=extensive`.
     let handlingSeconds: Histogram?
     private let handled = InlineArray<17, Atomic<UInt64>> { _ in Atomic(0) }
 
@@ -64,26 +62,23 @@ final class GRPCMethodMetrics: Sendable {
         0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
     ])
 
-    /// Counts the end of a call by its status code; numbers that are no code count as Unknown.
+    /// Counts a finished call by status code; invalid codes count as Unknown.
     func finished(code: Int) {
         let index = MetricCode.names.indices.contains(code) ? code : 2
         handled[index].wrappingAdd(1, ordering: .relaxed)
     }
 
-    /// How many calls ended with a code.
     func finishedCount(code: Int) -> UInt64 { handled[code].load(ordering: .relaxed) }
 
-    /// Whether a call has begun and not ended.
+    /// Whether any call has started but not finished.
     var isInFlight: Bool {
-        // First what ended: a call that ends meanwhile counts as under way.
+        // Read the finished count first, so that a call that finishes meanwhile counts as in flight.
         let ended = MetricCode.names.indices.reduce(0) { $0 &+ finishedCount(code: $1) }
         return started.value > ended
     }
 
-    /// How many messages clients sent.
     var receivedCount: UInt64 { method.kind == .unary ? started.value : streamReceived.value }
 
-    /// How many messages were sent to clients.
     var sentCount: UInt64 { method.kind == .unary ? finishedCount(code: 0) : streamSent.value }
 }
 

@@ -1,11 +1,11 @@
-// LabeledCounter.swift: a family whose series appear with their first use. Belongs here: a bounded
-// table of label values. Never here: names.
+// LabeledCounter.swift: a counter family whose series are created on first use.
+// Belongs here: a bounded table of label values. Never here: metric names.
 
 import Synchronization
 
-/// Counters by the values of their labels.
+/// Counters keyed by label values; thread-safe.
 final class LabeledCounter: Sendable {
-    /// Beyond, all other values share one series: clients choose some of them.
+    /// Further label values share one "other" series, because clients control some of the values.
     static let seriesMax = 64
 
     private let names: [String]
@@ -15,7 +15,7 @@ final class LabeledCounter: Sendable {
         self.names = names
     }
 
-    /// The counter of these values; look it up once where it is counted often.
+    /// Returns the counter for these label values; cache the result on hot paths.
     func counter(_ values: [String]) -> Counter {
         precondition(values.count == names.count, "\(values) for \(names)")
         return counters.withLock { counters in
@@ -31,7 +31,6 @@ final class LabeledCounter: Sendable {
         }
     }
 
-    /// The series at a scrape.
     var series: [(labels: MetricLabels, source: MetricFamily.Source)] {
         counters.withLock { $0 }.map { values, counter in
             (

@@ -1,13 +1,13 @@
 // MetricGroups.swift: the metrics of each part of the process, with names, help and buckets.
-// Belongs here: one struct per part. Never here: updating them. Source: etcd's /metrics (names,
-// types, buckets); help texts are our own.
+// Belongs here: one struct per part. Never here: updating the metrics.
+// Source: etcd's /metrics (names, types, buckets); the help texts are Martlet's own.
 
 internal import Member
 
-/// The buckets that most durations of the disk share: 1 ms to 8 s.
+/// The buckets for most disk latencies: 1 ms to 8 s.
 private let diskBuckets = HistogramBuckets.doubling(from: 0.001, count: 14)
 
-/// Log and database file.
+/// Metrics of the WAL and the database file.
 struct DiskMetrics: Sendable {
     let walFsyncSeconds: Histogram
     let walWriteSeconds: Histogram
@@ -42,7 +42,7 @@ struct DiskMetrics: Sendable {
     }
 }
 
-/// The store of keys and revisions, and its watches.
+/// Metrics of the key-value store and its watches.
 struct MVCCMetrics: Sendable {
     let puts: Counter
     let deletes: Counter
@@ -114,13 +114,12 @@ struct MVCCMetrics: Sendable {
     }
 }
 
-/// Leases.
 struct LeaseMetrics: Sendable {
     let granted: Counter
     let renewed: Counter
     let revoked: Counter
     let expired: Counter
-    /// Times to live that were asked for, in seconds.
+    /// Requested TTLs.
     let ttlSeconds: Histogram
 
     init(_ registry: inout MetricRegistry) {
@@ -134,7 +133,7 @@ struct LeaseMetrics: Sendable {
     }
 }
 
-/// Raft, the replica's loop and health.
+/// Metrics of Raft, the replica's loop and health checks.
 struct ServerMetrics: Sendable {
     let hasLeader: Gauge
     let isLeader: Gauge
@@ -153,9 +152,9 @@ struct ServerMetrics: Sendable {
     let snapshotApplies: Gauge
     let healthSuccesses: Counter
     let healthFailures: Counter
-    /// Calls by the release of the client's library and by the kind of call.
+    /// Calls by client library version and call type.
     let clientRequests = LabeledCounter(["client_api_version", "type"])
-    /// Checks of /livez and /readyz that were made, by outcome.
+    /// Checks run for /livez and /readyz, by outcome.
     let healthChecks = LabeledCounter(["name", "status", "type"])
     let learnerPromotions: Counter
     let failedLogins: Counter
@@ -211,7 +210,7 @@ struct ServerMetrics: Sendable {
             "etcd_server_healthchecks_total", "Checks made for /livez and /readyz.", healthChecks)
     }
 
-    /// The time of executing one operation, by its outcome.
+    /// The latency histogram for an operation and its outcome.
     func applySeconds(_ operation: ApplyOperation, success: Bool) -> Histogram {
         apply[operation.rawValue * 2 + (success ? 1 : 0)]
     }
@@ -240,7 +239,6 @@ extension MetricRegistry {
     }
 }
 
-/// Scheduled backups.
 struct BackupMetrics: Sendable {
     let successes: Counter
     let failures: Counter
@@ -269,7 +267,7 @@ struct BackupMetrics: Sendable {
     }
 }
 
-/// Client connections, and the log.
+/// Metrics of client connections and dropped log lines.
 struct NetworkMetrics: Sendable {
     let receivedBytes: Counter
     let sentBytes: Counter

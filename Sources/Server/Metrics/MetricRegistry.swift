@@ -4,7 +4,7 @@
 
 internal import Member
 
-/// The labels of one series, as they stand in the text.
+/// The labels of one series, already formatted for exposition.
 struct MetricLabels: Sendable, Equatable {
     /// Pairs without braces, such as `op="Put",version="v3"`; empty for none.
     let text: String
@@ -36,26 +36,24 @@ struct MetricFamily: Sendable {
         case counter, gauge, histogram
     }
 
-    /// Where a series takes its number from.
+    /// The source of a series' value.
     enum Source: Sendable {
         case counter(Counter)
         case gauge(Gauge)
         case histogram(Histogram)
-        /// One number read at each scrape.
+        /// A value that is computed at each scrape.
         case computed(@Sendable () -> Double)
     }
 
     let name: String
     let help: String
     let kind: Kind
-    /// Leaves out histograms that nothing fell into yet, as etcd does for series that appear with
-    /// their first use.
+    /// Whether to omit empty histograms, as etcd does for series that it creates on first use.
     var hidesUnused = false
     var series: [(labels: MetricLabels, source: Source)]
-    /// Series that come and go, asked for at each scrape.
+    /// Returns additional series that may change between scrapes.
     var dynamic: (@Sendable () -> [(labels: MetricLabels, source: Source)])?
 
-    /// Appends the family's lines.
     func write(to text: inout String) {
         text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
         for (labels, source) in series + (dynamic?() ?? []) {
@@ -97,7 +95,7 @@ struct MetricFamily: Sendable {
         text += "\n"
     }
 
-    /// A number as Prometheus reads it, whole numbers without a point.
+    /// Formats a number for Prometheus; integers have no decimal point.
     static func number(_ value: Double) -> String {
         if value.isNaN { return "NaN" }
         if value.isInfinite { return value < 0 ? "-Inf" : "+Inf" }
@@ -110,7 +108,6 @@ struct MetricFamily: Sendable {
 struct MetricRegistry {
     private(set) var families: [MetricFamily] = []
 
-    /// Adds a family with its series.
     mutating func add(_ family: MetricFamily) {
         precondition(!families.contains { $0.name == family.name }, "metric \(family.name) twice")
         families.append(family)
@@ -147,7 +144,7 @@ struct MetricRegistry {
         add(family)
     }
 
-    /// A gauge that is always 1 and tells something by its label.
+    /// Adds an info metric: a gauge that is always 1 and carries its information in a label.
     mutating func info(_ name: String, _ help: String, label: String, value: String) {
         let labels = MetricLabels([(label, value)])
         add(

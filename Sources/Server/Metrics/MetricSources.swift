@@ -1,10 +1,10 @@
-// MetricSources.swift: metrics that show what other parts count or know.
-// Belongs here: which number is shown where, and how. Never here: names and buckets (MetricGroups.swift), counting.
+// MetricSources.swift: binds metrics to values that other components maintain.
+// Belongs here: which value feeds which metric. Never here: names and buckets (MetricGroups.swift), counting.
 
 internal import Member
 
 extension MVCCMetrics {
-    /// Shows what the event loops and the replica count.
+    /// Exposes the counts of the event loops and the replica.
     func bind(_ counts: LoopCounts) {
         puts.bind { UInt64(counts.puts.now) }
         deletes.bind { UInt64(counts.deletes.now) }
@@ -21,7 +21,7 @@ extension MVCCMetrics {
 }
 
 extension ServerMetrics {
-    /// Shows the quota, and where there is none a number below zero, as etcd does: its alert rule divides by this.
+    /// Sets the quota gauge, to -1 if there is no quota, as in etcd, whose alert rule divides by this value.
     func setQuota(_ bytes: Int64?) {
         quotaBytes.set(bytes ?? -1)
     }

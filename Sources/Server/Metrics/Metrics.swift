@@ -1,7 +1,6 @@
-// Metrics.swift: every metric of the process, by etcd's names. Belongs here: the list, grouped by
-// the part that updates it. Never here: counting (the parts), the text's format
-// (MetricRegistry.swift). Source: etcd's /metrics. Some *_total are gauges there; they keep that
-// type.
+// Metrics.swift: all metrics of the process, under etcd's names.
+// Belongs here: the list, grouped by component. Never here: counting, the text format (MetricRegistry.swift).
+// Source: etcd's /metrics. Some *_total metrics are gauges in etcd, and keep that type here.
 
 internal import Etcd
 internal import Settings
@@ -18,12 +17,12 @@ final class Metrics: Sendable {
     let peers = PeerMetrics()
     let certificates = CertificateMetrics()
     let requests: RequestTimes
-    /// Nil where no backups are scheduled: an alert on their age would ring for ever.
+    /// Nil if no backups are scheduled, because an alert on backup age would then fire forever.
     let backup: BackupMetrics?
     let archive: ArchiveMetrics
-    /// What is counted of API v2; nil where it is not served.
+    /// Nil if API v2 is disabled.
     let v2: V2Statistics?
-    /// In the order of the methods given to the initialiser.
+    /// Indexed like the `methods` passed to the initializer.
     let methods: [GRPCMethodMetrics]
 
     private let families: [MetricFamily]
@@ -33,14 +32,10 @@ final class Metrics: Sendable {
     /// The value of Content-Type for ``exposition()``.
     static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-    /// Makes all metrics.
-    ///
     /// - Parameters:
-    ///   - identity: what the info metrics tell.
-    ///   - methods: the methods with series, each once.
-    ///   - level: extensive adds the time of each method.
-    ///   - makesBackups: whether backups are scheduled.
-    ///   - servesV2: whether clients find API v2.
+    ///   - identity: the labels of the info metrics.
+    ///   - methods: the gRPC methods to create series for, without duplicates.
+    ///   - level: `extensive` adds a latency histogram per method.
     init(
         identity: MetricIdentity, methods: [MetricMethod], level: MetricsLevel,
         makesBackups: Bool = false, servesV2: Bool = false
@@ -85,12 +80,12 @@ final class Metrics: Sendable {
     }
 }
 
-/// What identifies the process in its metrics.
+/// The IDs and versions that the info metrics expose.
 struct MetricIdentity: Sendable {
     let memberID: UInt64
     /// The version that clients see, such as 3.5.16.
     let serverVersion: String
-    /// Its first two numbers.
+    /// The major and minor parts of `serverVersion`.
     let clusterVersion: String
 
     fileprivate func register(_ registry: inout MetricRegistry) {
@@ -109,7 +104,7 @@ struct MetricIdentity: Sendable {
     }
 }
 
-/// The kernel's figures, read once per scrape.
+/// Caches the process statistics, which are read once per scrape.
 private final class ProcessReading: Sendable {
     private let latest = Mutex(ProcessStatistics())
 

@@ -1,19 +1,19 @@
-// PeerMetrics.swift: what is counted of each other member. Belongs here: the series of etcd_network_*
-// that name a member, which come and go with the members. Never here: counting (Runtime/).
-// Source: etcd's /metrics; its labels To, From, Remote and Local are member ids in hexadecimal.
+// PeerMetrics.swift: the per-peer etcd_network_* metrics.
+// Belongs here: their series, which are added and removed with the members. Never here: counting (PeerNetwork).
+// Source: etcd's /metrics; its labels To, From, Remote and Local are member IDs in hexadecimal.
 
 internal import Member
 import Synchronization
 
-/// What is counted of one other member; updated from any thread.
+/// The metrics of one peer; thread-safe.
 final class PeerCounts: Sendable {
     let sentBytes = Counter()
     let receivedBytes = Counter()
     let sentFailures = Counter()
     let receivedFailures = Counter()
-    /// From asking to the answer, on the connection that Raft's messages take; smoothed (`PeerProbe`).
+    /// Smoothed round-trip times on the connection that carries Raft messages (`PeerProbe`).
     let roundTripSeconds = Histogram(.doubling(from: 0.0001, count: 16), unit: .seconds)
-    /// The same, as API v2 tells it.
+    /// Round-trip statistics for /v2/stats/leader.
     let roundTrips = RoundTrips()
     let isActive = Gauge()
     let disconnects = Counter()
@@ -21,7 +21,7 @@ final class PeerCounts: Sendable {
     let snapshotsReceived = TransferCounts()
 }
 
-/// The round trips to one member since it was named, in milliseconds.
+/// Statistics of all round-trip times to one peer, in milliseconds.
 final class RoundTrips: Sendable {
     private struct Sums {
         var count = 0.0
@@ -34,7 +34,6 @@ final class RoundTrips: Sendable {
 
     private let sums = Mutex(Sums())
 
-    /// Takes one in.
     func add(nanoseconds: UInt64) {
         let time = Double(nanoseconds) / 1e6
         sums.withLock { sums in
@@ -47,7 +46,7 @@ final class RoundTrips: Sendable {
         }
     }
 
-    /// As etcd's API v2 shows them, with how many there were.
+    /// The latency object of /v2/stats/leader, and the number of samples.
     var json: (latency: String, count: UInt64) {
         let sums = sums.withLock { $0 }
         let average = sums.count == 0 ? 0 : sums.sum / sums.count
@@ -60,17 +59,15 @@ final class RoundTrips: Sendable {
     }
 }
 
-/// What is counted of the snapshots to, or from, one member.
+/// The metrics of snapshot transfers in one direction, for one peer.
 final class TransferCounts: Sendable {
     let successes = Counter()
     let failures = Counter()
     let inflight = Gauge()
     let seconds = Histogram(.doubling(from: 0.1, count: 10), unit: .seconds)
 
-    /// A transfer began.
     func began() { inflight.add(1) }
 
-    /// A transfer ended.
     func ended(isComplete: Bool, nanoseconds: UInt64) {
         inflight.add(-1)
         (isComplete ? successes : failures).increment()
@@ -78,13 +75,13 @@ final class TransferCounts: Sendable {
     }
 }
 
-/// The other members and what is counted of them.
+/// The metrics of all current peers; thread-safe.
 final class PeerMetrics: Sendable {
     private let members = Mutex<[(id: UInt64, counts: PeerCounts)]>([])
 
-    /// The counts of a member; those of one that `update` did not name are shown nowhere.
+    /// Returns a peer's metrics, or a throwaway instance if `update` has not listed the peer.
     ///
-    /// Connections to a removed member close some seconds later, and what they count must not bring it back.
+    /// Connections to a removed member close some seconds later, and must not recreate its series.
     func counts(of member: UInt64) -> PeerCounts {
         let known = members.withLock { members in
             members.first(where: { $0.id == member })?.counts
@@ -92,10 +89,9 @@ final class PeerMetrics: Sendable {
         return known ?? PeerCounts()
     }
 
-    /// The other members.
     var all: [(id: UInt64, counts: PeerCounts)] { members.withLock { $0 } }
 
-    /// Forgets members that are gone, and adds those that are new.
+    /// Sets the current peers, adding and removing their series.
     func update(_ ids: [UInt64]) {
         members.withLock { members in
             members.removeAll { member in !ids.contains(member.id) }
@@ -106,12 +102,12 @@ final class PeerMetrics: Sendable {
         }
     }
 
-    /// Whether pages come from some member, which replace those of this one once all are there.
+    /// Whether this member is receiving a snapshot from any peer.
     var isReceivingSnapshot: Bool {
         members.withLock { $0 }.contains { $0.counts.snapshotsReceived.inflight.value > 0 }
     }
 
-    /// A family whose series are those of the members at each scrape.
+    /// Describes a metric family with one series per peer.
     private typealias Family = (
         name: String, kind: MetricFamily.Kind, help: String, label: String,
         source: @Sendable (PeerCounts) -> MetricFamily.Source
@@ -155,7 +151,7 @@ final class PeerMetrics: Sendable {
         ),
     ]
 
-    /// Those of snapshots in one direction.
+    /// The families for snapshot transfers in one direction.
     private static func transfers(
         _ direction: String, _ label: String, _ done: String,
         _ counts: @escaping @Sendable (PeerCounts) -> TransferCounts
@@ -182,7 +178,6 @@ final class PeerMetrics: Sendable {
         ]
     }
 
-    /// Adds the families.
     func register(_ registry: inout MetricRegistry, ownID: UInt64) {
         let own = String(ownID, radix: 16)
         let all =

@@ -1,10 +1,10 @@
-// ProcessStatistics.swift: what the kernel says of this process, for the process_* and os_*
-// metrics. Belongs here: reading /proc. Never here: deciding by it. Source: proc(5). A file that
-// cannot be read gives zeros: a scrape must not fail for it.
+// ProcessStatistics.swift: the kernel's statistics of this process, for the process_* and os_* metrics.
+// Belongs here: reading /proc. Never here: decisions based on the values.
+// Source: proc(5). An unreadable file yields zeros, so that a scrape never fails.
 
 import Glibc
 
-/// One reading of the process's figures.
+/// One sample of the process's resource usage and limits.
 package struct ProcessStatistics: Equatable {
     var cpuSeconds = 0.0
     var residentBytes = 0.0
@@ -16,7 +16,6 @@ package struct ProcessStatistics: Equatable {
     var receivedBytes = 0.0
     var sentBytes = 0.0
 
-    /// Reads them all.
     static func read() -> ProcessStatistics {
         var statistics = ProcessStatistics()
         statistics.parse(stat: text(of: "/proc/self/stat"), bootTime: text(of: "/proc/stat"))
@@ -27,15 +26,13 @@ package struct ProcessStatistics: Equatable {
         return statistics
     }
 
-    /// Takes over the fields of `/proc/self/stat`; the name in brackets may hold spaces and
-    /// brackets.
+    /// Parses `/proc/self/stat`; the parenthesized process name may itself contain spaces and parentheses.
     mutating func parse(stat: String, bootTime: String) {
         guard let bracket = stat.lastIndex(of: ")") else { return }
         let fields = stat[stat.index(after: bracket)...].split(separator: " ").map {
             Double($0) ?? 0
         }
-        // After the name comes field 3 of proc(5): utime is 14, stime 15, starttime 22, vsize 23,
-        // rss 24.
+        // `fields[0]` is field 3 of proc(5); utime is 14, stime 15, starttime 22, vsize 23 and rss 24.
         guard fields.count > 21 else { return }
         let ticksPerSecond = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
         cpuSeconds = (fields[11] + fields[12]) / ticksPerSecond
@@ -57,7 +54,7 @@ package struct ProcessStatistics: Equatable {
         }
     }
 
-    /// The text of a file of the kernel, which has no length before it is read; empty if it can't be.
+    /// Reads a kernel file, whose size is not known in advance; empty if the file is unreadable.
     package static func text(of path: String) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return "" }
@@ -77,7 +74,7 @@ package struct ProcessStatistics: Equatable {
         defer { closedir(directory) }
         var count = 0.0
         while readdir(directory) != nil { count += 1 }
-        // Not among the open files are ".", ".." and the descriptor that reads the directory.
+        // Subtract ".", ".." and the descriptor that reads the directory.
         return max(0, count - 3)
     }
 
@@ -89,7 +86,7 @@ package struct ProcessStatistics: Equatable {
 }
 
 extension MetricRegistry {
-    /// Adds the process_* and os_* families; all of a scrape's figures come from one reading.
+    /// Adds the process_* and os_* families; all values of a scrape come from one sample.
     mutating func process(_ statistics: @escaping @Sendable () -> ProcessStatistics) {
         typealias Row = (
             name: String, kind: MetricFamily.Kind, help: String,

@@ -5,14 +5,12 @@
 internal import Member
 import Synchronization
 
-/// Shows the times that the event loops measure, once they are there.
+/// Exposes the Range latencies that the event loops measure; has no series until `bind` is called.
 final class RangeTimes: Sendable {
     private let counts = Mutex<LoopCounts?>(nil)
 
-    /// Shows these from the next scrape on.
     func bind(_ counts: LoopCounts) { self.counts.withLock { $0 = counts } }
 
-    /// Adds the family.
     func register(_ registry: inout MetricRegistry) {
         var family = MetricFamily(
             name: "etcd_server_range_duration_seconds", help: "Read latency of Range requests.",

@@ -1,20 +1,18 @@
 // RequestTimes.swift: etcd_server_request_duration_seconds: how long calls take, by the kind of request.
-// Belongs here: which calls etcd measures, and under which names. Never here: when a call ends (Runtime/).
-// Source: etcd 3.7, names and buckets; the time is that from a call's arrival to the end of its answer.
+// Belongs here: which calls etcd measures, and their labels. Never here: when a call finishes (CallRunner.swift).
+// Source: etcd 3.7, names and buckets. Latency runs from a call's arrival to the end of its response.
 
 internal import Member
 
-/// The times of all calls that read keys, or that the cluster commits; updated from any thread.
+/// The latencies of all calls that read keys or that the cluster commits; thread-safe.
 struct RequestTimes: Sendable {
-    /// One kind of request: the times of failures, and those of successes.
     private typealias Pair = (failures: Histogram, successes: Histogram)
 
-    /// In the order of the methods given to the initialiser; nil for those that are not measured.
+    /// Indexed like the `methods` passed to the initializer; nil for methods that are not measured.
     private let byMethod: [Pair?]
-    /// Transactions that only read have a name of their own.
+    /// Read-only transactions have their own `type` label.
     private let readOnlyTxn: Pair
 
-    /// - Parameter methods: in the order in which `observe` counts them.
     init(_ registry: inout MetricRegistry, _ methods: [MetricMethod]) {
         var series: [(labels: MetricLabels, source: MetricFamily.Source)] = []
         func pair(_ type: String) -> Pair {
@@ -35,7 +33,7 @@ struct RequestTimes: Sendable {
                 series: series))
     }
 
-    /// Etcd's name for what a method asks for; nil if it does not measure that.
+    /// etcd's `type` label for a method; nil if etcd does not measure the method.
     private static func kind(of method: MetricMethod) -> String? {
         switch (method.service, method.method) {
         case ("etcdserverpb.KV", "Compact"): "Compaction"
@@ -49,7 +47,7 @@ struct RequestTimes: Sendable {
         }
     }
 
-    /// All requests since the start.
+    /// The count and total duration of all measured requests since startup.
     var total: LoadHistory.Total {
         (byMethod.compactMap { $0 } + [readOnlyTxn]).flatMap {
             [$0.failures.total, $0.successes.total]
@@ -59,11 +57,9 @@ struct RequestTimes: Sendable {
         }
     }
 
-    /// Notes the end of a call.
-    ///
     /// - Parameters:
-    ///   - method: its place in the methods given to the initialiser.
-    ///   - onlyReads: whether it is a transaction that changes nothing.
+    ///   - method: an index into the `methods` passed to the initializer.
+    ///   - onlyReads: whether the call is a read-only transaction.
     func observe(_ method: Int, onlyReads: Bool, succeeded: Bool, nanoseconds: UInt64) {
         guard let pair = onlyReads ? readOnlyTxn : byMethod[method] else { return }
         (succeeded ? pair.successes : pair.failures).observe(nanoseconds: nanoseconds)

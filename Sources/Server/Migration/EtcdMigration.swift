@@ -1,6 +1,5 @@
 // EtcdMigration.swift: in-place migration at the first start on an etcd member's data directory.
-// Belongs here: when data is migrated, and the order of steps. Never here: whose data is chosen (MigrationVote.swift),
-// files.
+// Belongs here: when to migrate, and the order of steps. Never here: choosing the data (MigrationVote.swift), files.
 
 internal import Etcd
 internal import Logging
@@ -18,7 +17,7 @@ struct EtcdMigration {
     private let etcd: EtcdFiles
     private let files: MigrationFiles
 
-    /// Bytes of etcd's database that are taken over in a second, about, for people who wait.
+    /// The approximate migration rate of etcd's database; used only for the time estimate in the log.
     private static let bytesPerSecond: UInt64 = 60 << 20
 
     init(
@@ -32,7 +31,7 @@ struct EtcdMigration {
         files = MigrationFiles(directory)
     }
 
-    /// Migrates etcd's data; blocks until a majority takes part and the directory is a member's.
+    /// Migrates etcd's data; blocks until a majority takes part and the directory holds a Martlet member's state.
     func migrate() throws(NodeError) {
         do throws(CommandError) {
             try performMigration()
@@ -41,7 +40,7 @@ struct EtcdMigration {
         }
     }
 
-    /// Keeps etcd from starting in this directory, and removes what a migration no longer needs.
+    /// Prevents etcd from starting in this directory, and removes the images left over from the migration.
     func preventEtcdStart() throws(NodeError) {
         guard directory.path != directory.root else { return }
         do throws(DiskError) {
@@ -61,7 +60,7 @@ struct EtcdMigration {
         try ServerNode.storing(in: directory) { () throws(StorageError) in try files.dropImages() }
     }
 
-    /// Adds the keys of API v2 that a takeover by an earlier release left out, if they are to be served.
+    /// With `--enable-v2`, adds the API v2 keys that a migration by an earlier release left out.
     func backfillV2Keys() throws(NodeError) {
         guard configuration.enableV2 else { return }
         do throws(CommandError) {
@@ -101,12 +100,12 @@ struct EtcdMigration {
             try report(member.v2Outcome)
             return image
         }
-        // Else the next start would look for keys that were left out.
+        // Otherwise the next start would try to backfill the v2 keys.
         try withStorageErrors(in: directory.path) { () throws(StorageError) in try files.markV2Checked() }
         logger.info("migrated the data of an etcd member", metadata: ["took": "\(duration)"])
     }
 
-    /// Says what became of the keys of API v2, and ends the start that wants them if they can't be read.
+    /// Logs the outcome for the API v2 keys; throws if they are unreadable and `--enable-v2` is set.
     private func report(_ keys: EtcdV2Outcome) throws(CommandError) {
         guard let message = keys.note else { return }
         guard case .unreadable = keys else { return logger.info("\(message)") }

@@ -1,6 +1,6 @@
 // MigrationAgreement.swift: the members of a migrating cluster agree on whose data to use, and install it.
-// Belongs here: the ports and clients that this needs, and the outcome for this member. Never here: the vote
-// (MigrationVote.swift), where the data comes from (EtcdMigration.swift, K8sDqliteStart.swift).
+// Belongs here: the ports and clients for the vote, and applying its outcome. Never here: the vote
+// (MigrationVote.swift), reading the old data (EtcdMigration.swift, K8sDqliteStart.swift).
 
 internal import Calls
 internal import Etcd
@@ -34,10 +34,10 @@ struct MigrationAgreement {
 
     private var files: MigrationFiles { MigrationFiles(directory) }
 
-    /// What this member has promised at an earlier start; nil if that is nothing.
+    /// The vote state that this member persisted at an earlier start; nil if there is none.
     ///
-    /// - Parameter outline: of the data that the old server left.
-    /// - Throws: `refused` if that server has run since.
+    /// - Parameter outline: a summary of the log that the old server left.
+    /// - Throws: `refused` if the old server has run since the state was persisted.
     func earlierState(_ outline: EtcdLogOutline) throws(CommandError) -> MigrationState? {
         let stored = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.state()
@@ -48,15 +48,15 @@ struct MigrationAgreement {
         return stored
     }
 
-    /// Agrees with the other members on the data to go on with, and makes the directory that of one of them; blocks
-    /// until a majority takes part.
+    /// Agrees with the other members on whose data to use, and initializes the directory; blocks until a majority
+    /// votes.
     ///
     /// - Parameters:
-    ///   - state: what this member has promised already.
+    ///   - state: the vote state to resume from.
     ///   - termMin: the Raft term that this member had reached under the old server.
-    ///   - makeImage: makes the pages of a new store out of this member's data.
-    ///   - founded: called once the cluster is founded, while the directory is nobody's yet.
-    /// - Returns: how long it took, for the log.
+    ///   - makeImage: converts this member's data to the pages of a new store.
+    ///   - bootstrapped: called once the cluster is bootstrapped, before the directory gets a member identity.
+    /// - Returns: the elapsed time, formatted for the log.
     func run(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
         termMin: UInt64 = 0, makeImage: () throws(CommandError) -> MigrationImage,
@@ -68,7 +68,7 @@ struct MigrationAgreement {
         return "\((MonotonicClock.nanoseconds - began) / 1_000_000)ms"
     }
 
-    /// Finds out which pages the cluster goes on with.
+    /// Runs the vote that chooses the cluster's initial database image.
     private func agree(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
         makeImage: () throws(CommandError) -> MigrationImage
@@ -87,7 +87,7 @@ struct MigrationAgreement {
         let tls = try loadedTLS()
         var known = members
         if let image = state.image {
-            // They may have founded the cluster since, and then ask nobody any more.
+            // Members that only the image lists may have bootstrapped the cluster since, and then no longer poll.
             known += try files.members(of: image).filter { row in
                 !members.contains { $0.id == row.id }
             }
@@ -107,7 +107,7 @@ struct MigrationAgreement {
         return try session.run(makeImage: makeImage)
     }
 
-    /// Makes the directory that of a member of the cluster that was founded.
+    /// Initializes the data directory as a member of the bootstrapped cluster.
     private func apply(
         _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: UInt64
     ) throws(CommandError) {
@@ -115,9 +115,9 @@ struct MigrationAgreement {
         if let image = state.image, image.digest == state.finalDigest {
             try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
         } else {
-            // The others went on without this member, and with everything that it had agreed to. Its term is not
-            // persisted: a log with a term would let it vote and campaign without data. etcd reports only the terms of
-            // applied entries to clients, and the cluster has those.
+            // The cluster was bootstrapped without this member, but has every entry that it acknowledged. Its term is
+            // not persisted: a log with a term would let it vote and campaign without data. etcd reports only the terms
+            // of applied entries to clients, and the cluster has those entries.
             try files.join(identity, members: members)
         }
     }

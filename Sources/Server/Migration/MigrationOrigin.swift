@@ -1,6 +1,5 @@
 // MigrationOrigin.swift: the server that a cluster migrates from, and the messages that depend on it.
-// Belongs here: messages, and whether the old server still runs. Never here: what the members agree on
-// (MigrationVote.swift).
+// Belongs here: messages, and whether the old server still runs. Never here: the vote (MigrationVote.swift).
 
 internal import Etcd
 internal import Member
@@ -13,7 +12,7 @@ enum MigrationOrigin {
     case etcd
     case k8sDqlite(K8sDqliteSettings)
 
-    /// What the others are called.
+    /// How log messages refer to the members of the old cluster.
     var members: String {
         switch self {
         case .etcd: "etcd's members"
@@ -21,7 +20,7 @@ enum MigrationOrigin {
         }
     }
 
-    /// Why a member that has promised something does not go on, if the old server has written since.
+    /// The error message for an old server that has run again since this member voted.
     func restartedMessage(since directory: String) -> String {
         switch self {
         case .etcd:
@@ -39,7 +38,7 @@ enum MigrationOrigin {
         }
     }
 
-    /// How a member that is left out begins.
+    /// How to start a member that was excluded from the migration.
     private var rejoinAdvice: String {
         switch self {
         case .etcd: "start it with --initial-cluster-state=existing"
@@ -48,7 +47,7 @@ enum MigrationOrigin {
         }
     }
 
-    /// Whether the old server still runs where a member is looked for; of etcd that is not known.
+    /// Whether the old server still runs at a member's peer URLs; always false for etcd, which is not probed.
     func isServed(at row: MemberRow) -> Bool {
         guard case .k8sDqlite(let settings) = self else { return false }
         return row.peerURLs.compactMap(EndpointURL.init(valid:)).contains { url in
@@ -56,7 +55,7 @@ enum MigrationOrigin {
         }
     }
 
-    /// Why another member's word keeps this one waiting; nil if that passes by itself.
+    /// Explains a peer's rejection to the operator; nil if there is none, or it resolves without intervention.
     func reason(_ response: MigrationResponse) -> String? {
         switch response.rejection {
         case .otherCluster:
@@ -89,7 +88,7 @@ enum MigrationOrigin {
 }
 
 extension K8sDqliteSettings {
-    /// Another node, as who has the cluster's certificate calls it.
+    /// The connection settings for another node, using the cluster's shared certificate.
     func target(_ url: EndpointURL) -> ClientTarget {
         var tls = ClientTLS()
         tls.trustedCAFile = certificateFile

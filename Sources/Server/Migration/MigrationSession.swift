@@ -1,6 +1,5 @@
 // MigrationSession.swift: exchanges votes with the other migrating members until the cluster is bootstrapped.
-// Belongs here: threads, and persisting before responding. Never here: the content of requests and responses
-// (MigrationVote.swift), files.
+// Belongs here: threads, and persisting before responding. Never here: message contents (MigrationVote.swift), files.
 
 internal import Calls
 internal import Etcd
@@ -11,21 +10,20 @@ internal import Offline
 internal import Storage
 internal import Transport
 
-/// Holds this member's migration vote while peers can reach it.
+/// Drives this member's migration vote: polls the peers and responds to their requests.
 final class MigrationSession: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards the variables; the rest never changes.
     private let monitor = Monitor()
     private var vote: MigrationVote
-    /// Why nothing can be promised any more.
+    /// The error from persisting the vote; once it is set, this member sends no further votes or requests.
     private var failure: StorageError?
-    /// Members that know that the cluster is founded.
+    /// Members that have been notified that the cluster is bootstrapped.
     private var notified: Set<UInt64> = []
-    /// Members in whose place the old server still runs.
+    /// Members at whose address the old server still runs.
     private var unreplaced: Set<UInt64> = []
-    /// Those that this member's log and pages name, and those that showed that they were added later.
+    /// The members listed in this member's log and image, plus any that proved they were added later.
     private var members: [MemberRow]
     private let identity: Identity
-    /// Where this member is reached.
     private let peerURLs: [String]
     private let files: MigrationFiles
     private let client: BootstrapClient
@@ -33,9 +31,9 @@ final class MigrationSession: @unchecked Sendable {
     private let logger: Logger
     private let stopping = StopSignal()
 
-    /// Between two looks at what is to be done: most of a takeover is waiting for answers.
+    /// The polling interval of the main loop, which mostly waits for responses.
     private static let pauseNanoseconds: UInt64 = 10_000_000
-    /// How long the others are told that the cluster is founded before this member begins; who does not hear it asks.
+    /// How long to keep notifying peers of the bootstrap before starting; a peer that misses it finds out by polling.
     private static let notifyTimeoutNanoseconds: UInt64 = 500_000_000
     private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
@@ -49,7 +47,7 @@ final class MigrationSession: @unchecked Sendable {
         self.members = members
         peerURLs = members.first { [identity] in $0.id == identity.memberID }?.peerURLs ?? []
         self.files = files
-        // It asks all the time: what this member waits for is told now and then.
+        // Failed polls are frequent and expected; `report` periodically logs what this member is waiting for.
         var quietClient = client
         quietClient.failureLevel = .debug
         quietClient.stopping = stopping
@@ -63,9 +61,9 @@ final class MigrationSession: @unchecked Sendable {
         return members.filter { $0.id != identity.memberID }
     }
 
-    /// Takes part until a cluster is founded; returns what this member promised.
+    /// Takes part in the vote until the cluster is bootstrapped; returns this member's final vote state.
     ///
-    /// - Parameter make: makes the pages of a new store out of this member's data.
+    /// - Parameter makeImage: converts this member's data to the pages of a new store.
     func run(
         makeImage: () throws(CommandError) -> MigrationImage
     ) throws(CommandError) -> MigrationState {
@@ -108,7 +106,7 @@ final class MigrationSession: @unchecked Sendable {
         return (vote.pendingAction, vote.isComplete)
     }
 
-    /// Changes the vote, and writes down what it promises by that; nil if that fails, and then nothing may be said.
+    /// Mutates the vote and persists its state; returns nil if persisting fails, in which case nothing may be sent.
     private func updateVote<Result>(_ body: (inout MigrationVote) -> Result) -> Result? {
         monitor.lock()
         defer { monitor.unlock() }
@@ -125,9 +123,9 @@ final class MigrationSession: @unchecked Sendable {
         }
     }
 
-    // MARK: asking
+    // MARK: requests
 
-    /// Asks one member again and again: seldom, once it has said nothing useful for a while.
+    /// Polls one member until the session stops, backing off while there is no usable response.
     private func poll(_ row: MemberRow) {
         var lastHeard = MonotonicClock.nanoseconds
         while stopping.pause(
@@ -142,13 +140,13 @@ final class MigrationSession: @unchecked Sendable {
                 var response = MigrationResponse(valid: bytes),
                 response.from == row.id || response.rejection == .otherCluster
             else {
-                // To look takes seconds at a host that is off, and most members are there soon.
+                // Probing for the old server takes seconds if the host is down, so give the member time to start first.
                 let isLate = MonotonicClock.nanoseconds - lastHeard > Self.reportIntervalNanoseconds
                 note(row.id, isUnreplaced: isLate && origin.isServed(at: row))
                 continue
             }
             note(row.id, isUnreplaced: false)
-            // In another cluster whoever is at that place has another id.
+            // A responder from another cluster has a different ID; attribute its response to the polled member.
             response.from = row.id
             if origin.reason(response) == nil { lastHeard = MonotonicClock.nanoseconds }
             _ = updateVote { $0.receive(response, to: request, at: MonotonicClock.now) }
@@ -191,7 +189,7 @@ final class MigrationSession: @unchecked Sendable {
         monitor.unlock()
     }
 
-    /// Gives the others the chance to hear that the cluster is founded: else they ask in vain for a moment.
+    /// Waits briefly until all peers are notified of the bootstrap, since their polls fail while this member starts.
     private func awaitNotifications() {
         let deadline = MonotonicClock.nanoseconds + Self.notifyTimeoutNanoseconds
         while MonotonicClock.nanoseconds < deadline {
@@ -204,13 +202,13 @@ final class MigrationSession: @unchecked Sendable {
         }
     }
 
-    // MARK: answering
+    // MARK: responses
 
-    /// Answers another member; nil for who is none of this cluster's, or while nothing can be promised.
+    /// Responds to a peer; returns nil for an invalid or unauthorized request, or if the vote cannot be persisted.
     func respond(_ kind: PeerFrame, _ bytes: [UInt8], over connection: PeerConnection) -> [UInt8]? {
         switch kind {
         case .migrationRequest:
-            // One of another cluster is told so, for its log; nothing is promised to it.
+            // A member of another cluster gets a rejection that it can log, but never a vote.
             guard let request = MigrationRequest(valid: bytes),
                 request.clusterID != identity.clusterID || isMember(request.from, connection)
                     || admitNewMember(request, connection)
@@ -233,14 +231,14 @@ final class MigrationSession: @unchecked Sendable {
         }
     }
 
-    /// Whether a member asks, as far as certificates tell members apart.
+    /// Whether `id` is another known member and the connection's certificate, if any, is valid for its peer URLs.
     private func isMember(_ id: UInt64, _ connection: PeerConnection) -> Bool {
         guard let row = others.first(where: { $0.id == id }) else { return false }
         return connection.certificate?.isForMember(at: row.peerURLs) ?? true
     }
 
-    /// Whether a member asks that this one's log does not name, as it was added later (`MigrationVote.isContinued`);
-    /// from then on it is one of the others, whom its certificate has to fit as theirs do.
+    /// Admits a requester that was added after this member's log ends (`MigrationVote.isContinued`); later requests
+    /// from it get the same certificate check as those of any member.
     private func admitNewMember(_ request: MigrationRequest, _ connection: PeerConnection) -> Bool {
         guard !request.peerURLs.isEmpty,
             connection.certificate?.isForMember(at: request.peerURLs) ?? true
@@ -257,9 +255,9 @@ final class MigrationSession: @unchecked Sendable {
         return true
     }
 
-    // MARK: the log
+    // MARK: logging
 
-    /// Says what is missing.
+    /// Logs what the migration is waiting for.
     private func report() {
         monitor.lock()
         let (found, needed) = (vote.voteCount, vote.majority)

@@ -1,17 +1,16 @@
 // Checkpointer.swift: the thread on which checkpoints are written.
-// Belongs here: waiting. Never here: what is done, and what for (CheckpointWork.swift).
+// Belongs here: sleeping and waking. Never here: when and how to checkpoint (CheckpointWork.swift).
 
 internal import Machine
 internal import Member
 internal import Storage
 
-/// Works on checkpoints on a thread of its own until stopped.
+/// Runs `CheckpointWork` on a dedicated thread until stopped.
 final class Checkpointer: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `isWakeRequested`, and `thread` belongs to the owner.
     private let work: CheckpointWork
     private let monitor = Monitor()
     private let wakeup = MonitorCondition()
-    /// There is something to do before its time.
     private var isWakeRequested = false
     private var thread: SystemThread?
 
@@ -23,7 +22,7 @@ final class Checkpointer: @unchecked Sendable {
         thread = SystemThread { [self] in run() }
     }
 
-    /// Ends the thread, after a checkpoint of everything; the log's writer must still run.
+    /// Writes a final checkpoint and stops the thread; the log writer must still be running.
     ///
     /// - Parameter restarts: see `CheckpointWork.end`.
     func stop(restarts: Bool = false) {
@@ -33,7 +32,7 @@ final class Checkpointer: @unchecked Sendable {
         thread = nil
     }
 
-    /// Has the thread go on though its time has not come.
+    /// Wakes the thread before its next deadline.
     func resume() {
         monitor.lock()
         defer { monitor.unlock() }

@@ -1,5 +1,5 @@
-// DiskReadThread.swift: a thread that waits for the disk in place of the replica's.
-// Belongs here: the handover, and how long the caller may stay active. Never here: which reads need it (TimedDisk).
+// DiskReadThread.swift: a thread that performs blocking disk reads for the replica's thread.
+// Belongs here: passing reads to the thread, and the hang timeout. Never here: which reads need it (TimedDisk).
 // Why: on a busy disk, one read of a page can take longer than the other members wait for a heartbeat.
 
 internal import Machine
@@ -22,7 +22,7 @@ final class DiskReadThread: @unchecked Sendable {
     private var state = State.idle
 
     private static let intervalNanoseconds: UInt64 = 20_000_000
-    /// After a second the disk counts as hung: the member falls silent, so that another one takes over.
+    /// Maximum `whileWaiting` calls per read (1 s); then the disk counts as hung and heartbeats stop, causing failover.
     static let callsMax = 50
 
     /// Starts the thread, which runs until `stop`.
@@ -31,7 +31,7 @@ final class DiskReadThread: @unchecked Sendable {
         _ = SystemThread { [self] in serve() }
     }
 
-    /// Ends the thread; no read may be in progress.
+    /// Stops the thread; no read may be in progress.
     func stop() {
         monitor.lock()
         state = .stopped

@@ -11,7 +11,6 @@ internal import Synchronization
 
 /// Logs the member list once after each start of the node, and from then on what changes; thread-safe.
 final class MembershipLog: Sendable {
-    /// One difference between two member lists.
     struct Change: Equatable {
         let member: UInt64
         let message: String
@@ -34,7 +33,7 @@ final class MembershipLog: Sendable {
         names.record(stored.initialMembers + stored.peers)
     }
 
-    /// Logs how these members differ from those of the previous call, if they do.
+    /// Logs how `rows` differs from the member list of the previous call.
     func log(_ rows: [MemberRow]) {
         guard !rows.isEmpty else { return }
         names.record(rows)
@@ -61,7 +60,6 @@ final class MembershipLog: Sendable {
         }
     }
 
-    /// The message that lists all members.
     static func summary(of rows: [MemberRow]) -> String {
         let labels = rows.map { (row: MemberRow) -> String in
             row.isLearner ? "\(label(of: row)) (learner)" : label(of: row)
@@ -69,9 +67,7 @@ final class MembershipLog: Sendable {
         return "cluster members: \(labels.joined(separator: ", "))"
     }
 
-    /// The differences between two member lists, removals first.
-    ///
-    /// The order of the rows does not count as one.
+    /// The differences between two member lists, removals first; the order of rows is ignored.
     static func changes(from old: [MemberRow], to new: [MemberRow]) -> [Change] {
         var result: [Change] = []
         let remaining = Set(new.map { $0.id })

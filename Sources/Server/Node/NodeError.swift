@@ -1,23 +1,23 @@
-// NodeError.swift: why a member does not start, in words for operators.
-// Belongs here: what to do about an error of the parts. Never here: their own texts.
+// NodeError.swift: startup errors of a member, with messages for operators.
+// Belongs here: wrapping the errors of components, with advice. Never here: the components' own messages.
 
 internal import Member
 internal import Offline
 internal import Settings
 internal import Storage
 
-/// Why a node can't start, or could not go on; the text says what to do.
+/// Why a node cannot start or continue; the description tells the operator what to do.
 enum NodeError: Error, CustomStringConvertible {
     case storage(StorageError, directory: String)
     case bootstrap(BootstrapError)
     case configuration(ConfigurationError)
-    /// DNS does not name the members.
+    /// DNS discovery of the members failed.
     case discovery(DiscoveryError)
-    /// A discovery service does not name the initial members.
+    /// The discovery service did not provide the initial members.
     case registry(RegistryError)
-    /// The data of an etcd member can't be taken over.
+    /// An operation on the data directory failed before the node started, such as a migration from etcd.
     case offline(CommandError)
-    /// A port or a certificate, as `Configuration.explain` says it.
+    /// A port or certificate error, as formatted by `Configuration.explain`.
     case transport(String)
 
     var description: String {

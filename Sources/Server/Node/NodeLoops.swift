@@ -1,6 +1,6 @@
-// NodeLoops.swift: the event loops of the next node, which answer liveness probes before that node exists.
+// NodeLoops.swift: event loops that are created before their node, so that they can serve liveness probes early.
 // Belongs here: the threads, and when the probe ports open. Never here: the responses (HTTP/Endpoints.swift).
-// Without it a kubelet kills a member that waits for a majority, a discovery service or a slow disk.
+// Otherwise a kubelet would kill a member that is waiting for a majority, a discovery service or a slow disk.
 
 internal import Member
 internal import Logging
@@ -8,20 +8,20 @@ internal import NIOCore
 internal import NIOPosix
 internal import Settings
 
-/// The loops for clients, and the ports of `--listen-metrics-urls`; one node inherits both.
+/// The client event loops and the ports of `--listen-metrics-urls`; a single node later takes ownership of both.
 final class NodeLoops {
     let group: MultiThreadedEventLoopGroup
     let set: LoopSet
     private var probes: ProbePorts?
 
     init(_ budget: MemoryBudget = MemoryBudget()) {
-        // One processor is the replica's. Another thread would not serve more, but wake more often for less.
+        // Leave one processor to the replica. Another loop would add wake-ups but no throughput.
         group = MultiThreadedEventLoopGroup(
             numberOfThreads: min(max(1, Processors.used - 1), budget.loopsMax))
         set = LoopSet(group: group)
     }
 
-    /// The probe ports, opened unless they are open already.
+    /// Returns the probe ports, opening them on first use.
     func probePorts(_ configuration: Configuration, logger: Logger) throws(NodeError) -> ProbePorts
     {
         if let probes { return probes }
@@ -30,7 +30,7 @@ final class NodeLoops {
         return opened
     }
 
-    /// Opens the probe ports if that is possible yet; the node reports an error that persists.
+    /// Tries to open the probe ports; if the error persists, the node reports it later.
     func openProbePortsEarly(_ configuration: Configuration, logger: Logger) {
         do throws(NodeError) {
             _ = try probePorts(configuration, logger: logger)

@@ -1,4 +1,4 @@
-// ServerNode+Backups.swift: assembles a member's scheduled and continuous backups, and says whose turn they are.
+// ServerNode+Backups.swift: sets up scheduled and continuous backups, and decides which member writes them.
 // Belongs here: assembly. Never here: making a backup (Server/Backup).
 
 internal import Logging
@@ -31,7 +31,7 @@ extension ServerNode {
             isDesignatedWriter: designatedWriterCheck(configuration, identity, inbox.status))
     }
 
-    /// Tells whether this member is the one that makes backups and writes the archive.
+    /// Returns a check for whether this member should currently make backups and write the archive.
     private static func designatedWriterCheck(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus
     ) -> @Sendable () -> Bool {

@@ -1,5 +1,5 @@
-// ServerNode+Log.swift: what a member's log says of its replica and its store, and how loud its connections are.
-// Belongs here: words and levels. Never here: what is done about it (ServerNode.swift).
+// ServerNode+Log.swift: log messages for replica and store events, and log levels for peer events.
+// Belongs here: messages and levels. Never here: acting on the events (ServerNode.swift).
 
 internal import Calls
 internal import Etcd
@@ -9,7 +9,7 @@ internal import Storage
 internal import Transport
 
 extension ServerNode {
-    /// What a member says that learns of its removal; up to the colon in etcd's words, which start scripts look for.
+    /// Logged when this member learns of its removal; up to the colon it is etcd's text, which start scripts match.
     static let removedText: Logger.Message =
         """
         the member has been permanently removed from the cluster: stopping. If you removed it, it can rejoin with \
@@ -169,12 +169,12 @@ extension PeerEvent {
         return ["member": .string(member.idText)]
     }
 
-    // Connections come and go as members start and stop; what an operator must act on is a warning.
+    // Connections open and close whenever members restart, so only events that need an operator are warnings.
     var level: Logger.Level {
         switch self {
         case .connected(_, .log, _, isDialed: true): .info
         case .connected: .debug
-        // Whoever looks for a cluster asks again and again.
+        // A member that is looking for a cluster polls, so these connections close all the time.
         case .lost(_, .bootstrap, _, _): .debug
         case .lost: .info
         case .refused, .handshakeFailed, .acceptFailed, .dialFailed, .certificateReloadFailed,

@@ -1,4 +1,4 @@
-// ServerNode+Metrics.swift: connects the metrics of a member to the numbers that its parts keep anyway.
+// ServerNode+Metrics.swift: binds a member's metrics to values that its components already maintain.
 // Belongs here: which number each gauge reads. Never here: names and help texts (MetricGroups.swift).
 
 internal import Etcd

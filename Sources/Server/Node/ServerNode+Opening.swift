@@ -1,5 +1,5 @@
-// ServerNode+Opening.swift: what a member reads and opens before it is put together.
-// Belongs here: files, and what their errors become. Never here: parts that run (ServerNode.swift).
+// ServerNode+Opening.swift: the files and ports that a member opens before its components are assembled.
+// Belongs here: opening them, and converting their errors. Never here: running components (ServerNode.swift).
 
 internal import Calls
 internal import Logging
@@ -12,9 +12,9 @@ internal import Storage
 internal import Transport
 
 extension ServerNode {
-    /// What members speak to each other with; nil if that is plain.
+    /// Loads the peer TLS configuration; nil if peers use plaintext.
     ///
-    /// What clients are served with is tried as well: a member that can't serve must not found or join a cluster.
+    /// Also checks the client TLS files: a member that cannot serve clients must not bootstrap or join a cluster.
     static func loadTLS(
         _ configuration: Configuration, _ logger: Logger
     ) throws(NodeError) -> PeerTLS? {
@@ -26,7 +26,7 @@ extension ServerNode {
         }
     }
 
-    /// Opens the ports for members before this one, which begins, asks others: they do the same at that moment.
+    /// Opens the peer ports before a new member polls its peers, because they may be polling it at the same time.
     static func earlyPorts(
         _ configuration: Configuration, _ directory: DataDirectory,
         _ group: MultiThreadedEventLoopGroup, _ tls: PeerTLS?, _ automaticJoin: AutomaticJoin?,
@@ -43,12 +43,12 @@ extension ServerNode {
             respond: { automaticJoin?.respond($0, $1, $2) })
     }
 
-    /// Whose the directory is; one without data first finds its cluster.
+    /// Returns the directory's member identity; a member without data first bootstraps or joins a cluster.
     static func claim(
         _ configuration: Configuration, _ directory: DataDirectory, _ automaticJoin: AutomaticJoin?,
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
-        // A member that gives up its store and joins again gets a new log.
+        // A member that discards its store and rejoins gets a new log.
         try storing(in: directory) { () throws(StorageError) in
             let isSuperseded = try directory.supersession() != nil
             if try directory.wasRemoved() || isSuperseded { try directory.markNew() }
@@ -61,7 +61,7 @@ extension ServerNode {
         return stored
     }
 
-    /// What a founder without data has to find out before it votes; nil for everybody else.
+    /// The check that an initial member without data must pass before it votes; nil for any other member.
     static func initialMemberCheck(
         _ member: HostedMember, _ stored: StoredIdentity, _ client: BootstrapClient,
         _ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger
@@ -73,7 +73,6 @@ extension ServerNode {
             logger: logger)
     }
 
-    /// What fetches and gives snapshots.
     static func snapshots(
         _ configuration: Configuration, _ opened: OpenedStore, _ disk: TimedDisk,
         _ directory: DataDirectory, _ metrics: Metrics, _ inbox: ReplicaInbox, _ logger: Logger,
@@ -86,7 +85,6 @@ extension ServerNode {
             logger: logger, notify: { notification in inbox.add(notification) }, completed: { ended(.reinstall) })
     }
 
-    /// Who may join this cluster by asking this member.
     static func gate(_ configuration: Configuration) throws(NodeError) -> JoinGate {
         do throws(ConfigurationError) {
             return try configuration.joinGate()
@@ -95,7 +93,7 @@ extension ServerNode {
         }
     }
 
-    /// What this member agreed on when its cluster came from etcd; nil if it did not.
+    /// The persisted state of the migration vote; nil if this cluster was not migrated.
     static func migrationState(
         in directory: DataDirectory
     ) throws(NodeError) -> MigrationState? {
@@ -114,7 +112,7 @@ extension ServerNode {
         }
     }
 
-    /// Does something with the data directory, which an error then names.
+    /// Runs `body`, and adds the data directory's path to any storage error.
     static func storing<Result>(
         in directory: DataDirectory, _ body: () throws(StorageError) -> Result
     ) throws(NodeError) -> Result {

@@ -1,5 +1,5 @@
-// ServerNode.swift: one running member: every part made, connected, started and stopped in order.
-// Belongs here: assembly. Never here: behaviour of any part.
+// ServerNode.swift: one running member: creates, connects, starts and stops its components in order.
+// Belongs here: assembly. Never here: the behavior of any component.
 // Source: Architecture.md, "Threads".
 
 internal import Calls
@@ -16,18 +16,18 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// Raft has a type of this name, too.
+/// Disambiguates from the Raft module's type of the same name.
 typealias Configuration = Settings.Configuration
 
-/// Why a node ends by itself.
+/// Why a node stops without a signal.
 enum NodeExitReason: Sendable {
-    /// The store can't go on, or a port can't be opened.
+    /// The store failed, or a port cannot be opened.
     case failed
     /// This member was removed from its cluster.
     case removed
-    /// A snapshot lies ready, or what was read at the start was damaged and is mended: the node has to begin anew.
+    /// The node must restart: a snapshot is ready to install, or pages that were read at startup have been repaired.
     case reinstall
-    /// No leader came, and `--force-new-cluster` is given.
+    /// `--force-new-cluster` is set, and no leader appeared in time.
     case leaderless
 }
 
@@ -42,8 +42,8 @@ final class ServerNode {
     let memory: NodeMemory
     private let memoryMonitor: MemoryMonitor
     let group: MultiThreadedEventLoopGroup
-    /// One thread for the replica and all members: one wake-up serves what a turn has for all of them, and
-    /// no client's traffic holds a heartbeat up.
+    /// One thread for the replica and all peer connections: a single wake-up sends a turn's output to every peer, and
+    /// client traffic cannot delay heartbeats.
     let peerGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let inbox: ReplicaInbox
     let pages: PageStore
@@ -52,22 +52,21 @@ final class ServerNode {
     private let replicaLoop: ReplicaLoop
     private let checkpointer: Checkpointer
     private let peers: PeerNetwork
-    /// Whether there were other members when this one began.
     private let startedWithPeers: Bool
     private var logWriter: LogWriter?
     private let loops: LoopSet
     private let probes: ProbePorts
     private let portOpener = ClientPortOpener()
     private let authSettings: AuthSettings
-    /// Half of the processors at most: a storm of logins leaves the other half to everybody else.
+    /// Uses at most half of the processors, so that a burst of logins cannot starve other requests.
     private let pool = ComputePool(threads: max(1, Processors.used / 2))
-    /// One thread for each SQL query, which serves its worker process: a slow query delays no other.
+    /// One thread per open SQL query, to serve its worker process, so that a slow query delays no other.
     private let queryPool = ComputePool(threads: Query.openMax)
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
     private let observer: MemberObserver
     private let initialMemberCheck: InitialMemberCheck?
-    /// Open until the ports for members are, on a member that begins.
+    /// Temporary peer ports of a bootstrapping or joining member; closed when the real peer ports open.
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
     private let archive: ArchiveThread
@@ -76,9 +75,9 @@ final class ServerNode {
     private let statefulSet: StatefulSetWatch?
     private let ended: @Sendable (NodeExitReason) -> Void
 
-    /// Opens the store and makes all parts; nothing runs yet.
+    /// Opens the store and creates all components without starting them.
     ///
-    /// - Parameter ended: called from another thread if the node has to end, perhaps more than once.
+    /// - Parameter ended: called from another thread when the node must stop, possibly more than once.
     init(
         configuration: Configuration, directory: DataDirectory, logger: Logger, sink: LogSink,
         audit: AuditLog?, loops nodeLoops: NodeLoops = NodeLoops(),
@@ -150,7 +149,7 @@ final class ServerNode {
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
     }
 
-    /// Starts the threads and the ports for members; those for clients follow once there is something to serve.
+    /// Starts the threads and opens the peer ports; the client ports open later, once the member can serve.
     func start() throws(NodeError) {
         for step in StartStep.allCases { try perform(step) }
     }
@@ -210,7 +209,7 @@ final class ServerNode {
             } catch {
                 guard configuration.listensToPeersByDefault, !startedWithPeers
                 else { throw .transport(configuration.explain(error)) }
-                // Nobody asked for this port, and nobody needs it yet.
+                // The port is only a default, and a single-node cluster does not need it yet.
                 logger.warning(
                     "cannot open the peer port; restart with --listen-peer-urls before adding members",
                     metadata: ["error": "\(error)"])
@@ -218,10 +217,10 @@ final class ServerNode {
         }
     }
 
-    /// Stops serving, lets calls end, and closes the store in order.
+    /// Stops serving, drains in-flight calls, and closes the store.
     ///
-    /// - Parameter restarts: whether a new node follows: reads wait for what only that has, so no call is waited
-    ///   for, nor for a checkpoint of what a snapshot replaces.
+    /// - Parameter restarts: whether a new node follows. If so, calls are not drained, because reads may be waiting for
+    ///   data that only the new node has, and state that a snapshot will replace is not checkpointed.
     func stop(restarts: Bool = false) {
         queryWorkers.stop()
         memoryMonitor.stop()
@@ -242,7 +241,7 @@ final class ServerNode {
         switch step {
         case .transferLeadership: transferLeadership()
         case .endCalls:
-            // Who can't hand over closes these first: the others then elect a leader at once.
+            // A failed member cannot transfer leadership; closing its connections makes peers elect a leader at once.
             if status.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
             backups?.stop()
@@ -258,7 +257,7 @@ final class ServerNode {
         }
     }
 
-    /// Hands leadership over, so that the others need no election.
+    /// Transfers leadership, so that the remaining members need not wait for an election timeout.
     private func transferLeadership() {
         guard status.leader == identity.memberID, !status.readsLocally else { return }
         inbox.add(.leave)
@@ -272,9 +271,9 @@ final class ServerNode {
         }
     }
 
-    // MARK: pieces
+    // MARK: helpers
 
-    /// What the node does about what its replica reports, on the replica's loop.
+    /// Returns the handler for replica events, which runs on the replica's loop.
     private static func listener(
         _ member: MemberRow, initialMembers: Int, _ checkpoints: CheckpointWork,
         _ portOpener: ClientPortOpener, _ peers: PeerNetwork, _ files: ClusterFiles?,
@@ -312,9 +311,9 @@ final class ServerNode {
                 }
             case .removed:
                 membership.logRemoval()
-                // The call that removed it may have come by this member, and waits for its answer.
+                // Wait a second: this member may be serving the removal request, and still has to send the response.
                 group.next().scheduleTask(in: .seconds(1)) { ended(.removed) }
-            // After this turn: what it has to say to the other members leaves before the connections close.
+            // Deferred until after this turn, so that its peer messages are sent before the connections close.
             case .stopped: peers.group.next().execute { ended(.failed) }
             case .repaired(restarts: true): ended(.reinstall)
             default: break
@@ -322,7 +321,6 @@ final class ServerNode {
         }
     }
 
-    /// What the node does when a peer reports that this member was removed.
     private static func removalHandler(
         _ membership: MembershipLog, _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> @Sendable () -> Void {
@@ -351,7 +349,7 @@ final class ServerNode {
             retainedBytes: Int(clamping: configuration.logRetentionBytes), notify: inbox.add
         ) { report in
             if case .checking = report {
-                // Checkpoints go past the pages that a backup needs, which then stay in memory.
+                // A running backup pins old page versions, which stay in memory as checkpoints advance.
                 backups?.abortIfTooSlow()
             }
             log(report, logger)
@@ -458,7 +456,6 @@ extension RPCKind {
 }
 
 extension PeerIdentity {
-    /// What a member says of itself to others.
     fileprivate init(_ identity: Identity, of member: MemberRow) {
         self.init(
             clusterID: identity.clusterID, memberID: identity.memberID, name: member.name,

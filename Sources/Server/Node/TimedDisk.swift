@@ -1,5 +1,5 @@
-// TimedDisk.swift: a disk that is measured: how long syncs take, how much the log writes. Warns of slow syncs.
-// Belongs here: observing, and handing slow reads to their thread. Never here: any effect on what is read or written.
+// TimedDisk.swift: a disk wrapper that measures sync latency and WAL writes, and warns of slow syncs.
+// Belongs here: metrics, and moving slow reads to a thread. Never here: any change to the data read or written.
 
 internal import Logging
 internal import Machine
@@ -7,7 +7,7 @@ internal import Member
 internal import Storage
 internal import Synchronization
 
-/// Passes everything on to another disk and times what operators watch.
+/// Forwards all operations to another disk, and records their metrics.
 final class TimedDisk: Disk {
     private let disk: any Disk
     private let logDirectory: String
@@ -16,8 +16,8 @@ final class TimedDisk: Disk {
     private let clock: @Sendable () -> UInt64
 
     /// - Parameters:
-    ///   - logDirectory: files below are the log's; all others the database's.
-    ///   - clock: a monotonic one, in nanoseconds.
+    ///   - logDirectory: files under it count as WAL files, all others as database files.
+    ///   - clock: a monotonic clock, in nanoseconds.
     init(
         _ disk: any Disk, logDirectory: String, metrics: DiskMetrics, logger: Logger,
         clock: @escaping @Sendable () -> UInt64 = { MonotonicClock.nanoseconds }
@@ -36,13 +36,12 @@ final class TimedDisk: Disk {
             metrics: metrics, slowSyncs: slowSyncs, clock: clock)
     }
 
-    /// Where the times of a file's syncs are shown; nil for a segment that is being prepared: it is synced as a whole,
-    /// and no write waits for it.
+    /// The histogram for a file's sync latency; nil for a WAL segment being prepared, whose sync delays no write.
     private func syncSeconds(of path: String) -> Histogram? {
         guard !path.hasPrefix(logDirectory) else {
             return path.hasSuffix(".tmp") ? nil : metrics.walFsyncSeconds
         }
-        // etcd's alert rule is made for small commits. The syncs of pages take as long as much was written.
+        // etcd's alert on commit latency assumes small commits, so page syncs, which vary in size, are kept apart.
         return path.hasSuffix("db.meta")
             ? metrics.backendCommitSeconds : metrics.databaseSyncSeconds
     }
@@ -58,7 +57,6 @@ final class TimedDisk: Disk {
 }
 
 extension TimedDisk {
-    /// Measures the disk of a data directory.
     convenience init(_ directory: DataDirectory, metrics: DiskMetrics, logger: Logger) {
         self.init(
             directory.disk, logDirectory: directory.logPath, metrics: metrics, logger: logger)
@@ -75,7 +73,7 @@ private final class TimedFile: DiskFile {
     /// Started by the first read that has to wait.
     private let readThread = Mutex<DiskReadThread?>(nil)
 
-    /// A sync of the log that takes longer is told of, as by etcd.
+    /// WAL syncs that take longer are logged, as in etcd.
     private static let slowNanoseconds: UInt64 = 1_000_000_000
 
     init(
@@ -136,7 +134,7 @@ private final class TimedFile: DiskFile {
         guard let syncSeconds else { return }
         syncSeconds.observe(nanoseconds: elapsed)
         guard isLog, elapsed > Self.slowNanoseconds else { return }
-        // Scripts look for etcd's first two words.
+        // Scripts match etcd's "slow fdatasync".
         slowSyncs.log(
             "slow fdatasync: writes are waiting for the WAL disk. Check for other load on it, and for errors (dmesg)",
             ["took": "\(DurationText.text(Int64(clamping: elapsed)))", "expected-duration": "1s"],

@@ -1,7 +1,7 @@
-// EarlyPeerPorts.swift: the ports for other members before this one has a store to serve them from.
-// Belongs here: opening them, one answer to one question. Never here: what is asked (Bootstrapper, MigrationVote).
-// Why: who asks a port that is closed behind a proxy, which takes the connection all the same, waits for nothing until
-// its time is over; and members that come from etcd have to speak with each other first.
+// EarlyPeerPorts.swift: temporary peer ports for a member that has no store yet.
+// Belongs here: listening, and sending responses. Never here: the content of requests (Bootstrapper, MigrationVote).
+// Why: a proxy accepts connections even if the port behind it is closed, so a peer would wait for its full timeout.
+// Also, members that migrate from etcd must vote before they have a store.
 
 internal import Calls
 internal import Etcd
@@ -12,10 +12,10 @@ internal import NIOPosix
 internal import Settings
 internal import Transport
 
-/// Listens at the peer URLs, and takes questions of members alone.
+/// Listens at the peer URLs, and accepts only connections on the bootstrap channel.
 final class EarlyPeerPorts: @unchecked Sendable {
     // @unchecked Sendable: `listeners` belongs to the owner; the rest never changes.
-    /// Answers the payload of a frame that came over a connection; nil for who has nothing to say yet.
+    /// Returns the response to a frame, or nil to close the connection.
     typealias Responder = @Sendable (PeerFrame, [UInt8], PeerConnection) -> [UInt8]?
 
     private let respond: Responder
@@ -23,7 +23,7 @@ final class EarlyPeerPorts: @unchecked Sendable {
 
     /// Opens the ports; must not be called on an event loop.
     ///
-    /// One that can't be opened is told of when the member opens it for good.
+    /// A failure is logged only at debug level; the member reports it when it opens its real peer ports.
     init(
         _ configuration: Configuration, identity: PeerIdentity,
         group: MultiThreadedEventLoopGroup, tls: PeerTLS?, logger: Logger,
@@ -46,13 +46,13 @@ final class EarlyPeerPorts: @unchecked Sendable {
         }
     }
 
-    /// Closes them; nothing is asked any more when it returns.
+    /// Closes the ports, and waits until they are closed.
     func close() {
         for listener in listeners {
             do {
                 try listener.close().wait()
             } catch {
-                continue  // It is closed either way.
+                continue  // The listener is closed even after an error.
             }
         }
         listeners = []

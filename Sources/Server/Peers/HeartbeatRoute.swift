@@ -10,20 +10,20 @@ internal import Storage
 
 /// Estimates the backlog on the log connection to one member.
 struct HeartbeatRoute {
-    /// As much even a slow way takes that members share: 400 kbit/s.
+    /// The assumed drain rate, 400 kbit/s, which even a slow shared link achieves.
     private static let bytesPerMillisecond: UInt64 = 50
-    /// Bytes that delay nothing for long: 160 ms on such a way.
+    /// A backlog up to this size is harmless: it drains in 160 ms at the assumed rate.
     private static let bytesIgnored: UInt64 = 8 << 10
-    /// The window of a leader: no more is on its way to a member.
+    /// The leader's flow control window, which bounds the real backlog.
     private static let bytesInFlightMax: UInt64 = 16 << 20
-    /// Between two heartbeats on the other connection, for each wakes the member.
+    /// The minimum interval between duplicated heartbeats, because each one wakes the peer.
     private static let intervalMillisecondsMin: UInt64 = 50
 
     private var bytes: UInt64 = 0
     private var countedAt: UInt64 = 0
     private var usedAt: UInt64 = 0
 
-    /// Counts frames that go to the log's connection; the place of the heartbeat that is to take the other one, too.
+    /// Adds frames to the backlog; returns the index of a heartbeat to duplicate on the second connection, if any.
     mutating func usesSecondConnection(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int? {
         let added = frames.reduce(0) { $0 + UInt64($1.payload.count) }
         guard bytes + added > Self.bytesIgnored else {
@@ -36,7 +36,7 @@ struct HeartbeatRoute {
         return isWanted ? index : nil
     }
 
-    /// Whether a heartbeat at this moment is to take the other connection.
+    /// Updates the backlog estimate; returns whether to duplicate the heartbeat on the second connection.
     mutating func usesSecondConnection(
         adding added: UInt64, withHeartbeat: Bool, at milliseconds: UInt64
     ) -> Bool {

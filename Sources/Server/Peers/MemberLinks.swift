@@ -1,10 +1,9 @@
-// MemberLinks.swift: this member's own connections to one other member.
-// Belongs here: what is kept beside them. Never here: when there are any, and what goes over them (PeerNetwork.swift).
+// MemberLinks.swift: this member's outgoing connections to one peer.
+// Belongs here: per-peer state. Never here: when to connect, and what to send (PeerNetwork.swift).
 
 internal import Etcd
 internal import Transport
 
-/// The connections to one member.
 struct MemberLinks {
     let member: UInt64
     var urls: [String]
@@ -13,10 +12,10 @@ struct MemberLinks {
     var counts: PeerCounts
     var probe: PeerProbe
     var heartbeatRoute = HeartbeatRoute()
-    /// It is no member any more, which it may not know yet: it is told so, and asked for nothing.
+    /// Whether the peer was removed, perhaps without knowing it; it gets Raft messages, but no forwarded requests.
     var isLeaving = false
 
-    /// Has connections that can't be made for now tried again at once.
+    /// Redials any disconnected link immediately, skipping its backoff.
     func dialNow() {
         log.dialNow()
         forward.dialNow()
@@ -29,7 +28,6 @@ struct MemberLinks {
 }
 
 extension PeerURL {
-    /// Where a member's URL points.
     init(_ url: EndpointURL) {
         self.init(
             isTLS: url.scheme.isSecure, host: url.host, port: url.port, isUnix: url.scheme.isUnix)

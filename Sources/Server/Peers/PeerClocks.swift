@@ -1,23 +1,21 @@
-// PeerClocks.swift: this member's clocks, beside those of the other members.
-// Belongs here: keeping what the probes found. Never here: probing (PeerProbe.swift), judging a clock (Storage's
-// RevisionClock).
+// PeerClocks.swift: this member's clocks, and the offsets of its peers' wall clocks.
+// Belongs here: storing probe results. Never here: probing (PeerProbe.swift), judging a clock (RevisionClock).
 
 internal import Machine
 internal import Storage
 internal import Synchronization
 
-/// The witnesses of the wall clock; any thread.
+/// The peers' wall clocks, against which the local wall clock is checked; thread-safe.
 final class PeerClocks: Sendable {
-    /// Each peer's wall clock less this member's monotonic clock, so that a jump of its own wall clock shows at once.
+    /// Each peer's wall clock minus the local monotonic clock, so that a jump of the local wall clock shows at once.
     private let offsets = Mutex<[UInt64: Int64]>([:])
 
-    /// Notes how far a peer's clock is ahead of this member's now.
+    /// Records how far a peer's wall clock is currently ahead of this member's.
     func note(leadMilliseconds lead: Int64, of member: UInt64) {
         let offset = WallClock.nanosecondsSince1970 / 1_000_000 + lead - BootClock.milliseconds
         offsets.withLock { $0[member] = offset }
     }
 
-    /// Forgets the clocks of all other members.
     func keep(only members: [UInt64]) {
         offsets.withLock { $0 = $0.filter { members.contains($0.key) } }
     }

@@ -1,6 +1,6 @@
 // PeerEvidence.swift: what a running member does when a peer shows that it has newer data.
-// Belongs here: recording it, stopping, and the wait of a first start. Never here: what counts as evidence
-// (Supersession.swift, MigrationVote.swift).
+// Belongs here: recording the evidence, stopping, and waiting for peers at a first start. Never here: what counts as
+// evidence (Supersession.swift, MigrationVote.swift).
 
 internal import Etcd
 internal import Logging
@@ -9,7 +9,7 @@ internal import Member
 internal import Settings
 internal import Storage
 
-/// Acts on evidence; called on the loop of the peer connections, except for `awaitPeers`.
+/// Acts on evidence that a peer has newer data; called on the peer event loop, except for `awaitPeers`.
 final class PeerEvidence: Sendable {
     private let directory: DataDirectory
     private let portOpener: ClientPortOpener
@@ -18,7 +18,7 @@ final class PeerEvidence: Sendable {
     private let ended: @Sendable (NodeExitReason) -> Void
     private let superseded = StopSignal()
 
-    /// Twice the time between two attempts of a peer to connect (`PeerLimits.startingBackoffMaxNanoseconds`).
+    /// Twice the maximum interval between a peer's connection attempts (`PeerLimits.startingBackoffMaxNanoseconds`).
     private static let waitNanoseconds: UInt64 = 400_000_000
 
     init(
@@ -32,12 +32,12 @@ final class PeerEvidence: Sendable {
         warnings = RateLimitedWarning(logger)
     }
 
-    /// Whether this member is stopping because of evidence.
+    /// Whether this member is stopping because a peer has shown that its data is outdated.
     var isSuperseded: Bool { superseded.isTriggered }
 
-    /// Gives the members of a cluster that this one may have forgotten the time to connect, before a client can.
+    /// Gives peers time to connect before clients are served, in case this member lost the data of an existing cluster.
     ///
-    /// A member that advertises only loopback URLs does not wait: it is a test, or a developer's.
+    /// A member that advertises only loopback URLs does not wait, since it is a test or development instance.
     func awaitPeers(advertising urls: [EndpointURL]) {
         let isLocal = urls.allSatisfy {
             $0.scheme.isUnix || ["localhost", "::1"].contains($0.host) || $0.host.hasPrefix("127.")
@@ -66,7 +66,7 @@ final class PeerEvidence: Sendable {
         ended(.failed)
     }
 
-    /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's.
+    /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's data.
     func contest(by member: UInt64, _ message: Logger.Message) {
         portOpener.allow(.contested)
         warnings.log(message, ["member": "\(member.idText)"], at: MonotonicClock.now)

@@ -1,6 +1,6 @@
-// PeerNetwork+Evidence.swift: hellos and requests of peers that show data which this member lacks.
-// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, MigrationVote.swift),
-// what follows from them (PeerEvidence.swift).
+// PeerNetwork+Evidence.swift: checks peers' hellos and requests for evidence of data that this member lacks.
+// Belongs here: calling the checks. Never here: the checks themselves (Supersession.swift, MigrationVote.swift), acting
+// on the result (PeerEvidence.swift).
 
 internal import Calls
 internal import Etcd
@@ -10,7 +10,7 @@ internal import Storage
 internal import Transport
 
 extension PeerNetwork {
-    /// Looks at the hello of a member that connects, whether or not it will be admitted.
+    /// Checks a connecting peer's hello for evidence of newer data, whether or not the peer will be admitted.
     func examine(_ hello: PeerHello, showing certificate: PeerCertificate?) {
         if let found = directory.detectSupersession(hello, presenting: certificate, by: ownIdentity) {
             evidence?.stop(for: found)
@@ -22,10 +22,9 @@ extension PeerNetwork {
         }
     }
 
-    /// Looks again at the hellos of connected members that this one does not know.
+    /// Rechecks the hellos of connected peers that are not in this member's member table.
     ///
-    /// A hello that arrived just before this member began to lead was no evidence yet, and its sender has no reason to
-    /// connect again.
+    /// A hello that arrived just before this member became leader did not count as evidence, and is not sent again.
     func examineAgain() {
         for connection in accepted where directory.isProvisionalPeer(connection.member) {
             guard let hello = connection.hello else { continue }
@@ -33,7 +32,7 @@ extension PeerNetwork {
         }
     }
 
-    /// Answers a member that waits to migrate etcd's data.
+    /// Responds to a member that is waiting to migrate etcd's data.
     func respondToMigration(_ bytes: [UInt8], _ connection: PeerConnection) throws(WireError) {
         let migration = directory.migrationState
         let request = try MigrationRequest(decoding: bytes)

@@ -1,6 +1,6 @@
-// PeerNetwork+Joining.swift: what a member of a cluster tells those that look for one, and operators' commands.
-// Belongs here: the questions of the bootstrap channel that need a proof. Never here: proofs (JoinGate.swift), what the
-// log makes of them (Executor+Joining.swift).
+// PeerNetwork+Joining.swift: responses to nodes that are looking for a cluster, and to operators' commands.
+// Belongs here: bootstrap-channel requests that need authentication. Never here: verifying credentials
+// (JoinGate.swift), executing the requests (Executor+Joining.swift).
 
 internal import Calls
 internal import Etcd
@@ -11,7 +11,7 @@ internal import Storage
 internal import Transport
 
 extension PeerNetwork {
-    /// Answers a question of somebody who is no member yet.
+    /// Handles a request from a node that is not a member yet, or from an operator's command.
     func handleBootstrapRequest(
         _ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection
     ) throws(WireError) {
@@ -46,7 +46,7 @@ extension PeerNetwork {
                 return submit(
                     .memberRemove(removal), for: connection, byteCount: bytes.count, by: .member)
             }
-            // A leader of a release without this would end the connection, with all that is under way on it.
+            // A leader on an older release would close the forwarding connection, failing all requests in flight.
             guard !inbox.status.hasMemberWithoutV2Users else {
                 return refuse(
                     connection,
@@ -58,9 +58,9 @@ extension PeerNetwork {
         }
     }
 
-    /// Whether whoever asks has proven that he may; else he is told why not.
+    /// Whether the requester is authorized; if not, sends it the reason.
     ///
-    /// - Parameter urls: his certificate has to be for a host of these; clients may have some of the same authority.
+    /// - Parameter urls: the certificate must be valid for one of these hosts, since clients may share the peers' CA.
     private func isAllowed(
         _ request: AuthenticatedRequest, _ kind: PeerFrame, _ connection: PeerConnection,
         asOneOf urls: [String]
@@ -83,7 +83,7 @@ extension PeerNetwork {
         sendResponse(connection, ForwardedResponseFields(response).encoded())
     }
 
-    /// Answers a question that needed the log.
+    /// Sends the outcome of a request that `submit` passed to the replica.
     func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
         guard let index = joiners.firstIndex(where: { $0.number == number }) else { return }
         let fields = ForwardedResponseFields(
@@ -96,7 +96,7 @@ extension PeerNetwork {
         Identity(clusterID: identity.clusterID, memberID: identity.memberID)
     }
 
-    /// Answers a member that is about to join; nil ends its connection.
+    /// Sends a response on the bootstrap channel; nil closes the connection.
     func sendResponse(_ connection: PeerConnection, _ response: [UInt8]?) {
         guard let response else { return connection.close() }
         _ = connection.send(kind: PeerFrame.bootstrapResponse.rawValue, response)
@@ -104,13 +104,13 @@ extension PeerNetwork {
 
     func replace(_ connection: PeerConnection, _ bytes: [UInt8]) throws(WireError) {
         let request = try MemberReplaceRequest(decoding: bytes)
-        // Who was no member has to prove that he may be one (`joinRequest`).
+        // A node that was never a member must authenticate with a `joinRequest` instead.
         guard request.oldID != 0 else { return connection.close() }
         guard !gate.needsSecret else {
             return refuse(
                 connection, "no join token was presented: start this member with --martlet-members")
         }
-        // Whoever takes a member's place has to have its certificate.
+        // Replacing a member requires a certificate for that member's peer URL.
         guard directory.isMember(request.oldID, presenting: connection.certificate) else {
             logger.error(
                 "refused to replace a member: the requester has no certificate for that member's peer URL",
@@ -122,7 +122,7 @@ extension PeerNetwork {
             byteCount: bytes.count)
     }
 
-    /// Has the replica answer a member that is about to join.
+    /// Queues a bootstrap-channel request for the replica; `respond(_:toJoiner:)` sends the outcome.
     func submit(
         _ body: ReplicaRequest.Body, for connection: PeerConnection, byteCount: Int,
         by authority: Principal = .anonymous

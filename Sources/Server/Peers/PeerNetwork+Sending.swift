@@ -1,5 +1,5 @@
-// PeerNetwork+Sending.swift: what a turn has for one member, as frames on its connections.
-// Belongs here: messages, requests that are passed on, their answers. Never here: which connection (PeerNetwork.swift).
+// PeerNetwork+Sending.swift: encodes and sends a turn's output for one peer.
+// Belongs here: Raft messages, forwarded requests, responses. Never here: choosing the connection (PeerNetwork.swift).
 
 internal import Etcd
 internal import Logging
@@ -22,7 +22,7 @@ extension PeerNetwork {
 
     /// Whether the member's release can read the log entries; logs a warning if not.
     ///
-    /// It may have been downgraded since the leader saw that all members accept the format.
+    /// The member may have been downgraded since the leader saw that all members accept the format.
     func canRead(_ traffic: PeerTraffic, on connection: PeerConnection?) -> Bool {
         guard let format = connection?.format, format < .newest,
             traffic.messages.contains(where: { $0.format > format })
@@ -33,7 +33,7 @@ extension PeerNetwork {
         return false
     }
 
-    /// Answers what a member passed on; lost only if the connection is: then that member knows that it can't know.
+    /// Sends responses to forwarded requests; they are lost only if the connection closes, which the peer notices.
     func sendResponses(
         _ responses: [ForwardedResponse], on connection: PeerConnection, _ counts: PeerCounts?
     ) {
@@ -46,7 +46,6 @@ extension PeerNetwork {
         recordSend(isSent, frames, counts)
     }
 
-    /// Counts what was sent, or could not be.
     func recordSend(
         _ isSent: Bool, _ frames: [PeerFrame.Content], _ counts: PeerCounts?
     ) {
@@ -65,12 +64,12 @@ extension PeerNetwork {
             fields.filter { $0.message.count <= limit }, fields.filter { $0.message.count > limit }
         )
         let version = link?.connection?.version ?? 0
-        // The member may have been downgraded since the replica last heard of a connection.
+        // The member may have been downgraded since the replica last learned its protocol version.
         var isSent =
             version >= PeerFrame.forwardChecksTerm || !requests.contains(where: \.needsTermCheck)
         let compresses = version >= PeerFrame.forwardTakesCompressed
         for (frame, sequences) in ForwardFrames.frames(of: fitting, compresses: compresses) {
-            // Behind one that is not sent nothing is: requests keep their order.
+            // After one frame fails, no later frame is sent, so that requests stay in order.
             isSent = isSent && link?.send([frame]) ?? false
             recordSend(isSent, [frame], counts)
             if !isSent { inbox.add(.forwardRefused(sequences)) }

@@ -1,6 +1,6 @@
-// PeerNetwork.swift: this member's connections to the others, and what comes in on them.
-// Belongs here: one link per member and channel, frames to and from the replica's inbox. Never here:
-// what a message means (Replica), bytes on wires (Transport/Peer).
+// PeerNetwork.swift: this member's peer connections, and the dispatch of incoming frames.
+// Belongs here: one link per member and channel, frames to and from the replica's inbox. Never here: the meaning of
+// messages (Replica), the wire protocol (Transport/Peer).
 // Source: Replication.md, "Peer protocol": log traffic, forwarded requests and snapshots never delay each other.
 
 internal import Calls
@@ -14,12 +14,10 @@ internal import Raft
 internal import Storage
 internal import Transport
 
-/// The peer side of a running member.
-///
-/// One event loop has all connections, and the replica: whatever they say, or it, is handled there.
+/// The peer side of a running member; all its connections and the replica run on one event loop.
 final class PeerNetwork: @unchecked Sendable {
-    // @unchecked Sendable: `loop` owns every var and `directory`, but for `listeners`, which belong to whoever starts
-    // and stops this; the rest never changes.
+    // @unchecked Sendable: `loop` owns `directory` and every var except `listeners`, which only the thread that starts
+    // and stops the network uses; the rest never changes.
     let identity: PeerIdentity
     let group: MultiThreadedEventLoopGroup
     let loop: any EventLoop
@@ -27,19 +25,19 @@ final class PeerNetwork: @unchecked Sendable {
     let inbox: ReplicaInbox
     let directory: PeerDirectory
     private let limits: PeerLimits
-    /// What responses may take in a follower's queue beyond its usual bound.
+    /// Extra bytes that responses may occupy in the send queue to a follower, beyond the queue's normal limit.
     let queuedResponseBytes: Int
     private let callers: PeerClientRelay?
-    /// What members show that join by themselves.
+    /// Authenticates nodes that join automatically.
     let gate: JoinGate
-    /// They try again all the time.
+    /// Rate-limited, because refused nodes retry continuously.
     let refusedJoinWarning: RateLimitedWarning
     let olderReleaseWarning: RateLimitedWarning
     let logger: Logger
     private(set) var links: [MemberLinks] = []
-    /// The connections that members made to this one for log and requests.
+    /// Incoming connections on the log and forward channels.
     private(set) var accepted: [PeerConnection] = []
-    /// Members whose question waits for the log; closed ones go with the next question.
+    /// Bootstrap connections whose request is waiting for the replica; the next request prunes closed ones.
     var joiners: [(number: UInt64, connection: PeerConnection)] = []
     var joinerCount: UInt64 = 0
     private var isStopping = false
@@ -54,9 +52,9 @@ final class PeerNetwork: @unchecked Sendable {
     private let removed: @Sendable () -> Void
 
     /// - Parameters:
-    ///   - group: has one loop.
-    ///   - evidence: what acts on peers that show newer data.
-    ///   - removed: called when another member says that this one was removed.
+    ///   - group: must have exactly one event loop.
+    ///   - evidence: acts on peers that show newer data.
+    ///   - removed: called when a peer reports that this member was removed.
     init(
         identity: PeerIdentity, group: MultiThreadedEventLoopGroup, tls: PeerTLS?,
         inbox: ReplicaInbox, directory: PeerDirectory, snapshots: SnapshotExchange,
@@ -85,7 +83,7 @@ final class PeerNetwork: @unchecked Sendable {
         self.clocks = clocks
         reports = ReportExchange(of: identity.memberID, observer: observer)
         var limits = limits
-        // One frame always fits into an empty queue.
+        // Lowering the limits is safe, because an empty queue accepts a frame of any size.
         limits.queueBytesMax.forward = min(
             limits.queueBytesMax.forward, budget.queuedResponseBytes / 2)
         limits.queueBytesMax.log = min(limits.queueBytesMax.log, 4 * budget.queuedResponseBytes)
@@ -96,9 +94,9 @@ final class PeerNetwork: @unchecked Sendable {
         self.removed = removed
     }
 
-    // MARK: life
+    // MARK: lifecycle
 
-    /// What all connections have in common; they keep this object until they are closed.
+    /// The settings shared by all connections; each connection retains this object until it closes.
     var settings: PeerSettings {
         var settings = PeerSettings(
             identity: identity, tls: tls, group: group, handler: self, limits: limits
@@ -107,7 +105,6 @@ final class PeerNetwork: @unchecked Sendable {
         return settings
     }
 
-    /// Opens the port for other members.
     func listen(on url: EndpointURL, reusesPort: Bool) throws(TransportError) {
         let listener = try PeerListener.bind(
             host: url.host, port: url.port, isTLS: url.scheme.isSecure, reusesPort: reusesPort,
@@ -116,7 +113,7 @@ final class PeerNetwork: @unchecked Sendable {
         logger.info("listening for peer traffic", metadata: ["url": "\(url)"])
     }
 
-    /// Closes everything; not to be called on the loop.
+    /// Closes all listeners and links, and stops snapshot transfers; must not be called on the event loop.
     func stop() {
         onLoop { [self] in
             isStopping = true
@@ -133,12 +130,12 @@ final class PeerNetwork: @unchecked Sendable {
         if loop.inEventLoop { body() } else { loop.execute(body) }
     }
 
-    /// Connects to all whom this member knows, or was told of; from any thread.
+    /// Connects to all known peers; callable from any thread.
     func connect() {
         onLoop { [self] in update(directory.reachable) }
     }
 
-    /// Connects to the members that there are now, and lets go of those that are gone.
+    /// Connects to the current members, and schedules the disconnection of removed ones.
     func update(_ rows: [MemberRow]) {
         loop.preconditionInEventLoop()
         guard !isStopping else { return }
@@ -152,11 +149,11 @@ final class PeerNetwork: @unchecked Sendable {
         let connected = links.map(\.member) + accepted.map(\.member)
         let gone = connected.filter { !members.contains($0) }
         guard !gone.isEmpty else { return }
-        // What tells a member of its removal is sent at the end of this turn, or still on its way.
+        // Delayed, because the message that notifies a member of its removal may be unsent or still in flight.
         loop.scheduleTask(in: .seconds(2)) { self.disconnect(gone) }
     }
 
-    /// Ends the connections with members that are gone, unless they are back.
+    /// Closes the connections to removed members, unless they have been added again.
     private func disconnect(_ members: [UInt64]) {
         let present = links.filter { !$0.isLeaving }.map(\.member)
         let gone = members.filter { !present.contains($0) }
@@ -169,7 +166,7 @@ final class PeerNetwork: @unchecked Sendable {
         let counts = metrics.counts(of: row.id)
         if let index = links.firstIndex(where: { $0.member == row.id }) {
             if links[index].isLeaving {
-                // It is back, and what was counted of it is forgotten.
+                // The member was added again, and its old counters were dropped at its removal.
                 links[index].counts = counts
                 links[index].probe = PeerProbe(of: row.id, counts: counts, logger: logger)
             }
@@ -208,10 +205,9 @@ final class PeerNetwork: @unchecked Sendable {
         return found
     }
 
-    /// Has members that can't be reached, and connected from a URL that is not in the table, connect anew: without a
-    /// leader they may be needed.
+    /// Forces unreachable peers that connected from a URL outside the member table to reconnect.
     ///
-    /// What they said of their logs when they connected is old by now.
+    /// They may be needed to elect a leader, and the log positions in their original hellos are stale by now.
     func lostLeader() {
         loop.preconditionInEventLoop()
         let reached = links.filter { $0.log.isConnected }.map(\.member)
@@ -222,9 +218,9 @@ final class PeerNetwork: @unchecked Sendable {
         }
     }
 
-    // MARK: out
+    // MARK: sending
 
-    /// Sends what a turn of the replica has for a member; empties it.
+    /// Sends one turn's output for a peer, and empties `traffic`.
     func send(_ traffic: inout PeerTraffic) {
         loop.preconditionInEventLoop()
         guard !traffic.isEmpty else { return }
@@ -244,7 +240,7 @@ final class PeerNetwork: @unchecked Sendable {
             let isLeaving = found?.isLeaving ?? false
             forward(traffic.requests, on: isLeaving ? nil : found?.forward, found?.counts)
         }
-        // The newest counts: the others are about to close.
+        // Respond on the peer's newest forward connection; any older ones are about to close.
         if !traffic.responses.isEmpty,
             let responseConnection = accepted.last(where: {
                 $0.member == traffic.member && $0.channel == .forward
@@ -255,7 +251,7 @@ final class PeerNetwork: @unchecked Sendable {
         if traffic.disconnectsAfterward { reset(traffic.member) }
     }
 
-    /// Breaks all connections with a member but those that carry snapshots.
+    /// Resets the log and forward connections to and from a member; snapshot transfers continue.
     private func reset(_ member: UInt64) {
         for link in links where link.member == member {
             link.log.connection?.reset()
@@ -264,23 +260,23 @@ final class PeerNetwork: @unchecked Sendable {
         for connection in accepted where connection.member == member { connection.reset() }
     }
 
-    /// The same from the midst of a turn, whose end would be too late.
+    /// Like `send`, but flushes immediately instead of at the end of the turn.
     func sendAtOnce(_ traffic: inout PeerTraffic) {
         send(&traffic)
         let found = links.first { $0.member == traffic.member }
         found?.log.connection?.flush()
         found?.forward.connection?.flush()
-        // A member that hears nothing on those it made closes them, and takes this one for gone.
+        // Flush incoming connections too: a peer that receives nothing on them closes them and presumes a failure.
         for connection in accepted where connection.member == traffic.member { connection.flush() }
     }
 
-    /// Begins to fetch a snapshot from a member; false if one is being fetched, or was tried a moment ago.
+    /// Starts fetching a snapshot from a member; returns false if a fetch is running or was attempted recently.
     ///
-    /// - Parameter corruption: what of the own database must not be relied on.
+    /// - Parameter corruption: the parts of the local database that must not be trusted.
     @discardableResult
     func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
     {
-        // One that can't be reached counts as asked, so that it is another's turn.
+        // An unreachable member counts as an attempt, so that the next attempt goes to another member.
         guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
         return snapshots.fetch(
             from: member, urls: addresses(row), corruption: corruption, reaching: index, over: self)
@@ -301,7 +297,7 @@ final class PeerNetwork: @unchecked Sendable {
         }
     }
 
-    /// Asks each member from time to time how long the way to it is.
+    /// Periodically measures the round-trip time and clock offset of each peer.
     private func probe() -> RepeatedTask {
         let interval = TimeAmount.milliseconds(PeerProbe.intervalMilliseconds)
         return loop.scheduleRepeatedTask(
@@ -349,9 +345,9 @@ extension PeerNetwork: PeerHandler {
             accepted.append(connection)
             reports.note(connection)
             noteReleases()
-            // It is back: the next leader may need it before the next attempt would be due.
+            // The peer is up again: skip the backoff, since an election may need the connection sooner.
             links.first { $0.member == connection.member }?.dialNow()
-            // Its messages want answers, which go on a connection of our own.
+            // Replies to a provisional peer's messages need an outgoing connection, which may not exist yet.
             if directory.isProvisionalPeer(connection.member) { connect() }
         case .snapshot, .bootstrap: break
         }

@@ -1,7 +1,7 @@
-// PeerProbe.swift: how long a message to another member and back takes, and whether the clocks of the two agree.
-// Belongs here: what is in the message, and reading it. Never here: sending it (PeerNetwork.swift).
-// A question is this member's monotonic clock and eight bytes of 0, in whose place the other one puts its time of day.
-// Releases that do not know of that ask with the first half alone, and give back whatever they are asked.
+// PeerProbe.swift: measures the round-trip time and clock skew to another member.
+// Belongs here: encoding and evaluating probes. Never here: sending them (PeerNetwork.swift).
+// A request holds the sender's monotonic time and eight zero bytes, which the responder replaces with its wall clock.
+// Older releases send only the first half, and echo any request unchanged.
 
 internal import Etcd
 internal import Logging
@@ -9,18 +9,18 @@ internal import Machine
 internal import Member
 internal import Storage
 
-/// Looks at the answers of one member.
+/// Evaluates the probe responses of one peer.
 struct PeerProbe {
-    /// Between two questions to one member: etcd asks as often.
+    /// The same probe interval as etcd's.
     static let intervalMilliseconds: Int64 = 5_000
-    /// Clocks that are further apart are told of, as by etcd.
+    /// A larger clock skew is logged, as in etcd.
     private static let clockSkewNanosecondsMax: Int64 = 1_000_000_000
     private static let requestBytes = 16
 
     private let member: UInt64
     private let counts: PeerCounts
     private let clockSkewWarning: RateLimitedWarning
-    /// The mean of the round trips, in nanoseconds; nil before the first.
+    /// The moving average of the round-trip time, in nanoseconds; nil before the first response.
     private(set) var mean: UInt64?
     private var last: UInt64 = 0
     /// By how many nanoseconds the member's clock is ahead; 0 if it differs by less than a second.
@@ -32,21 +32,16 @@ struct PeerProbe {
         clockSkewWarning = RateLimitedWarning(logger)
     }
 
-    /// In nanoseconds; 0 before the first.
-    ///
-    /// One outage stays in the mean for minutes, but not in this.
+    /// The lower of the average and the last round trip, in nanoseconds, since one outage inflates the average for
+    /// minutes; 0 before the first response.
     var recentRoundTrip: UInt64 { min(mean ?? 0, last) }
 
-    /// What to ask any member.
-    ///
-    /// - Parameter now: of the monotonic clock, in nanoseconds.
+    /// Encodes a probe; `now` is the monotonic time in nanoseconds.
     static func request(at now: UInt64 = MonotonicClock.nanoseconds) -> [UInt8] {
         bytes(of: now) + bytes(of: 0)
     }
 
-    /// What to answer any member.
-    ///
-    /// - Parameter timeOfDay: nanoseconds since 1970.
+    /// Encodes the response to a probe; `timeOfDay` is in nanoseconds since 1970.
     static func response(
         to request: [UInt8], timeOfDay: Int64 = WallClock.nanosecondsSince1970
     ) -> [UInt8] {
@@ -54,7 +49,7 @@ struct PeerProbe {
         return Array(request.prefix(8)) + bytes(of: UInt64(bitPattern: timeOfDay))
     }
 
-    /// Takes the answer to a question; what is no answer is passed over.
+    /// Records a probe response; ignores a malformed one.
     ///
     /// - Returns: by how many nanoseconds the member's clock is ahead, if that is known within half a second.
     @discardableResult
@@ -78,26 +73,26 @@ struct PeerProbe {
         return time &- timeOfDay &+ Int64(now - sent) / 2
     }
 
-    /// Takes a round trip into the mean, as an eighth of it, and returns that.
+    /// Updates and returns the moving average, in which the new sample has a weight of 1/8.
     ///
-    /// etcd shows the same, and its alert rule counts on it: of so few values a single slow one would ring it.
+    /// etcd exports the same average, and its alert rule relies on it: a single slow raw sample would fire the alert.
     private mutating func smoothed(_ roundTrip: UInt64) -> UInt64 {
         let next = mean.map { $0 - $0 / 8 + roundTrip / 8 } ?? roundTrip
         (mean, last) = (next, roundTrip)
         return next
     }
 
-    /// Warns if the clocks differ whenever in the round trip the other member looked at its own.
+    /// Warns if the skew exceeds the limit no matter when during the round trip the peer read its clock.
     private mutating func compare(_ time: Int64, with own: Int64, roundTrip: UInt64, at now: UInt64)
     {
-        // Whatever the other one says must not overflow.
+        // Wrapping arithmetic, because the peer may send any value.
         let leadMin = time &- own
         let leadMax = leadMin &+ Int64(clamping: roundTrip)
         let isAhead = leadMin > Self.clockSkewNanosecondsMax
         clockLead = isAhead ? leadMin : leadMax < -Self.clockSkewNanosecondsMax ? leadMax : 0
         guard clockLead != 0 else { return }
         let difference = Int64(clamping: clockLead.magnitude)
-        // Scripts look for etcd's words before the colon.
+        // Scripts match etcd's text before the colon.
         clockSkewWarning.log(
             "high clock drift: this member's clock differs from a peer's. Synchronize both with NTP",
             [

@@ -1,6 +1,6 @@
-// RepeatedSnapshotDetector.swift: notices members that need one snapshot after the other.
-// Belongs here: who was sent what, and when. Never here: sending it (SnapshotSender.swift).
-// The sender notices it: a member starts anew with each snapshot, and has forgotten the one before.
+// RepeatedSnapshotDetector.swift: detects members that need one snapshot after another.
+// Belongs here: which snapshot each member was sent, and when. Never here: sending it (SnapshotSender.swift).
+// This runs on the sender, because the receiver restarts with each snapshot and forgets the previous one.
 
 internal import Etcd
 internal import Logging
@@ -8,7 +8,7 @@ internal import Member
 internal import Storage
 internal import Synchronization
 
-/// Remembers the last snapshot that each member was sent as a whole; any thread.
+/// Remembers the last complete snapshot sent to each member; thread-safe.
 final class RepeatedSnapshotDetector: Sendable {
     private struct Sent {
         let member: UInt64
@@ -16,7 +16,7 @@ final class RepeatedSnapshotDetector: Sendable {
         let time: Tick
     }
 
-    /// A member that keeps up with the log needs none for longer.
+    /// A member that needs another snapshot within this time is not keeping up with the log.
     private static let windowMilliseconds: UInt64 = 600_000
 
     private let last = Mutex<[Sent]>([])
@@ -26,7 +26,7 @@ final class RepeatedSnapshotDetector: Sendable {
         warning = RateLimitedWarning(logger)
     }
 
-    /// The state as of a log index has been sent to a member, to its end.
+    /// Records that the snapshot at a log index was sent completely.
     func sent(_ index: UInt64, to member: UInt64, at now: Tick) {
         last.withLock { last in
             last.removeAll { $0.member == member || now.since($0.time) > Self.windowMilliseconds }
@@ -34,13 +34,13 @@ final class RepeatedSnapshotDetector: Sendable {
         }
     }
 
-    /// A member asks for a state: warns if it had the last one whole, a few minutes ago.
+    /// Handles a snapshot request, and warns if the member received a complete snapshot recently.
     func requested(_ baseline: SnapshotBaseline, by member: UInt64, at now: Tick) {
-        // Damage says nothing about how fast a member is, nor does a snapshot that it could not use.
+        // Neither a repair of corruption nor a snapshot that the member could not use shows that it is slow.
         guard baseline.wanted.isEmpty else { return }
         let former: Sent? = last.withLock { last in
             let index = last.firstIndex { $0.member == member && $0.index <= baseline.newestIndex }
-            // Asking again after a broken connection is not another need.
+            // Remove the record, so that a retry after a broken connection does not warn again.
             return index.map { last.remove(at: $0) }
         }
         guard let former, now.since(former.time) <= Self.windowMilliseconds else { return }

@@ -1,8 +1,8 @@
 // SnapshotExchange.swift: snapshots that this member sends to others, and the one it fetches.
 // Belongs here: which transfer runs. Elsewhere: SnapshotSender.swift, SnapshotReceiver.swift (one transfer each).
 // Never here: pages and files (Storage/Snapshot), who needs a snapshot (Raft).
-// Source: Replication.md, "Snapshots". The receiver pulls, so that what
-// broke off goes on from any member that has a state new enough.
+// Source: Replication.md, "Snapshots". The receiver pulls, so an interrupted transfer can resume from any member whose
+// state is new enough.
 
 internal import Logging
 internal import Machine
@@ -11,7 +11,6 @@ internal import NIOCore
 internal import Storage
 internal import Transport
 
-/// The transfers of snapshots of one member.
 final class SnapshotExchange: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
     private let pages: PageStore
@@ -26,18 +25,18 @@ final class SnapshotExchange: @unchecked Sendable {
     private let completed: @Sendable () -> Void
     private let monitor = Monitor()
     private var senders: [SnapshotSender] = []
-    /// The one that fetches, or else the last that did, which looks after what it left.
+    /// The active receiver, or else the previous one, which cleans up after its interrupted transfer.
     private var receiver: SnapshotReceiver?
     private var plan = FetchPlan()
     private var isStopping = false
 
-    /// Snapshots sent at once; more members wait for their turn.
+    /// The maximum number of concurrent outgoing snapshots; further members are refused and retry.
     private static let sendersMax = 2
 
     /// - Parameters:
-    ///   - bytesPerSecond: the pace of each snapshot sent; 0 for as fast as the receiver takes it.
-    ///   - notify: called with what the replica has to know of the database file.
-    ///   - completed: called once when a snapshot lies ready to be installed by the next start.
+    ///   - bytesPerSecond: the rate limit for each outgoing snapshot; 0 for no limit.
+    ///   - notify: reports changes in the state of the database file to the replica.
+    ///   - completed: called once when a fetched snapshot is ready to be installed at the next start.
     init(
         pages: PageStore, log: LogStore, disk: any Disk, directory: String, metrics: PeerMetrics,
         bytesPerSecond: Int, logger: Logger,
@@ -56,7 +55,7 @@ final class SnapshotExchange: @unchecked Sendable {
         self.completed = completed
     }
 
-    /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
+    /// Starts fetching a snapshot; returns false if a fetch is running or was attempted recently.
     func fetch(
         from member: UInt64, urls: [PeerURL], corruption: Corruption?, reaching index: UInt64 = 0,
         over network: PeerNetwork
@@ -85,13 +84,13 @@ final class SnapshotExchange: @unchecked Sendable {
         if isComplete, !isStopping { completed() }
     }
 
-    /// Ends all transfers; what was received stays for the next attempt.
+    /// Stops all transfers; pages already received are kept for the next attempt.
     func stop() {
         monitor.lock()
         isStopping = true
         let ending = senders
         let receiving = receiver
-        // It keeps the page store, and this object, for as long as it is kept.
+        // The receiver retains the page store and this object, so break the cycle.
         receiver = nil
         senders = []
         monitor.unlock()
@@ -101,7 +100,7 @@ final class SnapshotExchange: @unchecked Sendable {
         receiving?.join()
     }
 
-    // MARK: events of connections, on their event loops
+    // MARK: connection events, called on the event loop
 
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         if connection.isDialed { return receiving?.received(connection, kind, bytes) ?? () }

@@ -1,7 +1,7 @@
-// SnapshotReceiver.swift: one snapshot, or single pages, being fetched from another member, on a thread of its own.
-// Belongs here: the connection, what waits between it and the disk. Never here: what is asked, and what follows
+// SnapshotReceiver.swift: fetches one snapshot, or individual pages, from another member on a dedicated thread.
+// Belongs here: the connection, and the queue between it and the disk. Never here: the transfer protocol
 // (Member/Transfer), pages and files (Storage).
-// Invariant: at most `waitingBytesMax` and one frame wait in memory: then nothing more is read.
+// Invariant: at most `waitingBytesMax` plus one frame is queued in memory; beyond that, reading pauses.
 
 internal import Calls
 internal import DequeModule
@@ -14,10 +14,10 @@ internal import NIOPosix
 internal import Storage
 internal import Transport
 
-/// Fetches one snapshot, unless single pages are enough to mend what is damaged.
+/// Fetches one snapshot, or only individual pages if they suffice to repair the corruption.
 ///
-/// The thread ends with a transfer that is complete. One that broke off leaves pages for the next, which may never
-/// come: the thread then stays until the log has brought the database past them, and gives their space back.
+/// The thread exits after a complete transfer. An interrupted one leaves staged pages for a retry that may never come,
+/// so the thread stays until log replication has made them obsolete, and then deletes them.
 final class SnapshotReceiver: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
     private let member: UInt64
@@ -41,19 +41,18 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var thread: SystemThread?
 
     private static let waitingBytesMax = 8 << 20
-    /// How often it looks whether a checkpoint has ended.
+    /// How often to check whether a running checkpoint has finished.
     private static let pollNanoseconds: UInt64 = 10_000_000
-    /// How often it looks whether the database has gone past what was left.
+    /// How often to check whether the staged pages have become obsolete.
     private static let leftoverPollNanoseconds: UInt64 = 1_000_000_000
-    /// How long it looks for more bad pages: a dying disk must not keep those that are known from being mended.
+    /// The time limit for finding more corrupt pages, so that a failing disk cannot block the repair of known ones.
     private static let searchNanoseconds: UInt64 = 5_000_000_000
 
-    /// What became of a transfer.
     private enum Outcome { case interrupted, repaired, complete }
 
     /// - Parameters:
-    ///   - notify: called with what the replica has to know of the database file.
-    ///   - ended: called at the end; complete is a snapshot that lies ready to be installed.
+    ///   - notify: reports changes in the state of the database file to the replica.
+    ///   - ended: called when the transfer ends; `isComplete` means that a snapshot is ready to be installed.
     init(
         member: UInt64, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
         directory: String, counts: TransferCounts, logger: Logger,
@@ -72,9 +71,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         self.ended = ended
     }
 
-    /// Begins.
-    ///
-    /// - Parameter previous: the one before, if there was any: what it left is its own until it has ended.
+    /// Starts the thread, which first stops and joins `previous`, the owner of any staged pages.
     func start(
         urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork,
         after previous: SnapshotReceiver?
@@ -102,7 +99,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    /// Waits until what a broken transfer left is of no more use, and takes it away, unless the next one begins.
+    /// Deletes the staged pages of an interrupted transfer once they are obsolete, unless this receiver is stopped
+    /// first.
     private func discardLeftovers() {
         while waitForNextPoll() {
             do throws(StorageError) {
@@ -110,13 +108,13 @@ final class SnapshotReceiver: @unchecked Sendable {
                     supersededBy: pages.checkpointState.index, disk: disk, directory: directory)
                 if isGone { return }
             } catch {
-                // The next start of the process does it.
+                // The next start of the process deletes them.
                 return
             }
         }
     }
 
-    /// Lets the time between two looks at what was left pass; false if there is to be none.
+    /// Sleeps for one poll interval; returns false if the receiver was stopped.
     private func waitForNextPoll() -> Bool {
         let deadline = MonotonicClock.nanoseconds + Self.leftoverPollNanoseconds
         monitor.lock()
@@ -167,7 +165,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         return true
     }
 
-    /// Takes the answer to a question, and returns what follows from its end; nil if it was broken off.
+    /// Consumes the chunks of one response, and returns the next step; nil if the transfer was interrupted.
     private func receiveResponse(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch.Step? {
         while let (kind, bytes) = next() {
             guard let chunk = TransferChunk(kind, bytes) else { return .unexpected }
@@ -188,7 +186,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             ])
     }
 
-    /// Keeps the database from going past the snapshot that is to mend it; false if the transfer is over.
+    /// Pauses checkpoints, so that the file cannot advance past the repairing snapshot; false if the transfer closed.
     private func holdCheckpoints() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -200,7 +198,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         return false
     }
 
-    /// Looks for more bad pages around those that were met.
+    /// Searches for more corrupt pages near the known ones.
     private func search(for fetch: SnapshotFetch) throws(StorageError) {
         let knownCount = fetch.badPages.count
         let deadline = MonotonicClock.nanoseconds + Self.searchNanoseconds
@@ -239,7 +237,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         return nil
     }
 
-    /// The next frame; nil once the connection is gone and all frames are taken.
+    /// Blocks for the next frame; returns nil once the connection is closed and the queue is empty.
     private func next() -> (kind: PeerFrame, bytes: [UInt8])? {
         monitor.lock()
         defer { monitor.unlock() }
@@ -254,12 +252,12 @@ final class SnapshotReceiver: @unchecked Sendable {
         return frame
     }
 
-    // MARK: events of the connection, on its event loop
+    // MARK: connection events, called on the event loop
 
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         monitor.lock()
         defer { monitor.unlock() }
-        // An unknown kind ends the transfer, as one that is out of place.
+        // Queue an unknown kind as one that a receiver never expects, which aborts the transfer.
         waiting.append((kind ?? .snapshotBaseline, bytes))
         waitingBytes += bytes.count
         if !isPaused, waitingBytes > Self.waitingBytesMax {
@@ -277,7 +275,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         changed.signal()
     }
 
-    /// Ends the transfer, and the wait behind it.
+    /// Cancels the transfer, and any wait to discard its staged pages.
     func stop() {
         monitor.lock()
         isStopped = true
@@ -296,6 +294,5 @@ final class SnapshotReceiver: @unchecked Sendable {
         open?.close()
     }
 
-    /// Waits until the thread has ended, after `stop`.
     func join() { thread?.join() }
 }

@@ -1,5 +1,5 @@
-// SnapshotSender.swift: a snapshot, or single pages, on their way to another member, on a thread of their own.
-// Belongs here: pace and back-pressure. Never here: which pages (Storage/Snapshot).
+// SnapshotSender.swift: sends a snapshot, or individual pages, to another member on a dedicated thread.
+// Belongs here: rate limiting and backpressure. Never here: choosing the pages (Storage/Snapshot).
 
 internal import Etcd
 internal import Logging
@@ -9,7 +9,7 @@ internal import NIOCore
 internal import Storage
 internal import Transport
 
-/// Answers one member's questions, one after the other; the thread ends with the connection.
+/// Serves one member's snapshot requests in sequence; the thread exits when the connection closes.
 final class SnapshotSender: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
     let connection: PeerConnection
@@ -20,15 +20,15 @@ final class SnapshotSender: @unchecked Sendable {
     private let logger: Logger
     private let monitor = Monitor()
     private let changed = MonitorCondition()
-    /// What was asked and not begun.
+    /// The pending request, which the thread has not started yet.
     private var request: SnapshotFetchRequest?
     private var isDrained = false
     private var isStopping = false
     private var thread: SystemThread?
-    /// When the next piece may leave; belongs to the thread.
+    /// The earliest monotonic time for the next chunk, in nanoseconds; used only by the sender thread.
     private var due: UInt64 = 0
 
-    /// Bytes of one piece: a few milliseconds of work.
+    /// Sized so that one chunk takes a few milliseconds of work.
     private static let chunkBytes = 512 << 10
 
     init(
@@ -62,7 +62,7 @@ final class SnapshotSender: @unchecked Sendable {
         }
     }
 
-    /// Takes the next question; false if the one before was not answered yet.
+    /// Queues a request; returns false if another is still pending.
     func enqueue(_ next: SnapshotFetchRequest) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -72,12 +72,11 @@ final class SnapshotSender: @unchecked Sendable {
         return true
     }
 
-    /// Waits until the thread has ended, after `stop`.
     func join() { thread?.join() }
 
     private var memberText: String { connection.member.idText }
 
-    /// The receiver takes more.
+    /// Signals that the connection's send queue has space again.
     func drained() {
         monitor.lock()
         isDrained = true
@@ -85,7 +84,7 @@ final class SnapshotSender: @unchecked Sendable {
         monitor.unlock()
     }
 
-    /// The connection is gone, or the member stops.
+    /// Cancels the transfer; called when the connection closes or the member stops.
     func stop() {
         monitor.lock()
         isStopping = true
@@ -93,9 +92,9 @@ final class SnapshotSender: @unchecked Sendable {
         monitor.unlock()
     }
 
-    /// Answers until the receiver closes; false if an answer was broken off.
+    /// Serves requests until the receiver closes the connection; returns false if a response was interrupted.
     ///
-    /// The receiver closes once it has everything: closing first could cut off what it has not read.
+    /// The sender does not close first, because that could discard data that the receiver has not read yet.
     private func run() throws(StorageError) -> Bool {
         while let request = next() {
             guard try respond(request) else { return false }
@@ -111,9 +110,7 @@ final class SnapshotSender: @unchecked Sendable {
         return isStopping ? nil : request
     }
 
-    /// Sends the answer to one question; false once the transfer is over.
-    ///
-    /// A state is pinned no longer than this takes.
+    /// Sends one response, pinning the database state only meanwhile; returns false if the transfer was aborted.
     private func respond(_ request: SnapshotFetchRequest) throws(StorageError) -> Bool {
         let reply = try SnapshotResponder(to: request, from: pages)
         // The format may have been raised since the member was admitted.
@@ -149,7 +146,7 @@ final class SnapshotSender: @unchecked Sendable {
             ])
     }
 
-    /// Waits until a piece may leave; false once the transfer is over.
+    /// Waits until the rate limit allows the next chunk; returns false if the transfer was aborted.
     private func awaitSendTime(_ source: SnapshotSource?) -> Bool {
         pause(until: due) && !isTooOld(source)
     }
@@ -162,7 +159,7 @@ final class SnapshotSender: @unchecked Sendable {
         return true
     }
 
-    /// Sends as soon as there is room; false once the transfer is over.
+    /// Sends a frame as soon as the send queue has space; returns false if the transfer was aborted.
     private func send(_ kind: PeerFrame, _ bytes: [UInt8], of source: SnapshotSource?) -> Bool {
         while true {
             monitor.lock()
@@ -172,12 +169,12 @@ final class SnapshotSender: @unchecked Sendable {
                 counts.sentBytes.increment(by: UInt64(bytes.count))
                 return true
             }
-            // A receiver whose disk stalls takes nothing, and its connection lives all the same.
+            // A receiver with a stalled disk reads nothing but stays connected, so recheck the pinned state's age.
             guard waitUntilDrained(), !isTooOld(source) else { return false }
         }
     }
 
-    /// Waits for room, or for a second; false once the transfer is over.
+    /// Waits up to a second for space in the send queue; returns false if the sender was stopped.
     private func waitUntilDrained() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

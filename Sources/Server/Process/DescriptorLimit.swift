@@ -1,5 +1,5 @@
 // DescriptorLimit.swift: how many files and connections the process may have open.
-// Belongs here: raising the limit, and what of it is for clients. Never here: showing it
+// Belongs here: raising the limit, and the clients' share of it. Never here: exporting it
 // (Metrics/ProcessStatistics.swift), refusing connections (Transport's ConnectionAllowance).
 // Source: getrlimit(2). The soft limit is 1,024 on most systems, for the sake of programs that use select(2); each
 // client takes a descriptor, and the log needs some when it prepares a segment.
@@ -7,7 +7,7 @@
 internal import Glibc
 
 enum DescriptorLimit {
-    /// Raises the soft limit to the hard one, as far as the system lets it.
+    /// Raises the soft limit to the hard limit, ignoring failure.
     static func raise() {
         let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
@@ -16,7 +16,7 @@ enum DescriptorLimit {
         setrlimit(resource, &limit)
     }
 
-    /// Connections on the ports for clients, all together, that leave enough descriptors for everything else.
+    /// The limit on client connections across all ports, which leaves enough descriptors for the rest of the process.
     static var connectionsMax: Int {
         let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
@@ -26,10 +26,10 @@ enum DescriptorLimit {
             descriptors: Int(clamping: limit.rlim_cur), processors: Processors.used)
     }
 
-    /// The same of a limit that is given.
+    /// The limit on client connections for a given descriptor limit.
     ///
-    /// Everything else: up to 64 strangers at the port for members, the members, store, log and backups; and what the
-    /// event loops of each processor have. Half is enough to begin with where there is little.
+    /// The reserve covers up to 64 unauthenticated peer connections, the members, the store, the log, backups and each
+    /// processor's event loops. It is capped at half of the descriptors.
     static func connectionsMax(descriptors: Int, processors: Int) -> Int {
         descriptors - min(128 + 8 * processors, descriptors / 2)
     }

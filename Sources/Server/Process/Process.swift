@@ -13,15 +13,15 @@ internal import Storage
 /// Sets the process up for a command or a server. It must run before any file is opened.
 package func prepareProcess() {
     openStandardStreams()
-    // A client that hangs up while it is written to is an error of that connection alone.
+    // Writing to a disconnected client must fail that connection, not kill the process.
     signal(SIGPIPE, SIG_IGN)
     MemoryMonitor.configureAllocator()
     DescriptorLimit.raise()
 }
 
-/// Opens /dev/null in the place of standard input, output and error that the process was started without.
+/// Opens /dev/null for any of standard input, output and error that is closed at startup.
 ///
-/// Else the next files opened have their numbers, and what is said overwrites the log of the data directory.
+/// Otherwise data files would get these descriptors, and printed messages could overwrite the WAL.
 private func openStandardStreams() {
     var descriptor: Int32
     repeat { descriptor = open("/dev/null", O_RDWR) } while (0...STDERR_FILENO).contains(descriptor)
@@ -62,7 +62,7 @@ package func runServer(
             forced?.start(node, ended: signals.end)
             let reason = awaitEnd(signals, node.makeWatchdog(), settings, logger)
             forced?.stop(isLast: !reason.isRestart)
-            // An end before the node was ready is a failure to systemd, which would start a removed member for ever.
+            // systemd treats an exit before READY=1 as a failure, and would restart a removed member forever.
             if reason.isRemoval { ServiceManager.notify(.ready) }
             let rejoins = reason.isRemoval && !settings.martletMembers.isEmpty
             ServiceManager.notify(reason.isRestart || rejoins ? .startingAnew : .stopping)
@@ -78,7 +78,7 @@ package func runServer(
                     "restarting; waiting to rejoin once the desired cluster size allows it")
             case .signal, .node(.removed): end(0, audit, sink)
             case .node(.failed): end(1, audit, sink)
-            // A leader may have come since.
+            // Check again, since a leader may have appeared while the node was stopping.
             case .node(.leaderless) where node.status.hadNoLeader:
                 try signals.stoppable(by: stopped) { () throws(NodeError) in
                     loops.openProbePortsEarly(settings, logger: logger)
@@ -94,7 +94,7 @@ package func runServer(
     }
 }
 
-/// Opens the log and writes its first lines; ends the process if it can't be opened.
+/// Opens the log and writes the startup messages; exits the process if the log cannot be opened.
 private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (LogSink, Logger) {
     let sink: LogSink
     do throws(ConfigurationError) {
@@ -124,7 +124,7 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
     return (sink, logger)
 }
 
-/// Opens the files of logs anew, which may have been moved.
+/// Reopens the log files, which log rotation may have moved.
 private func reopen(_ sink: LogSink, _ audit: AuditLog?, _ logger: Logger) {
     sink.reopen { reason in
         logger.error("cannot reopen a log file", metadata: ["error": "\(reason)"])
@@ -133,9 +133,9 @@ private func reopen(_ sink: LogSink, _ audit: AuditLog?, _ logger: Logger) {
     logger.info("reopened the log files")
 }
 
-/// Waits until the node has to end, and looks after its loops meanwhile.
+/// Runs the watchdog until the node must stop.
 ///
-/// For a new one only once that can read its files: the node that runs still has what was in them before.
+/// A restart is postponed until the certificate and key files are readable; the running node still has them loaded.
 private func awaitEnd(
     _ signals: StopSignals, _ watchdog: Watchdog, _ configuration: Configuration,
     _ logger: Logger
@@ -172,20 +172,20 @@ private func openAudit(
 
 private func end(_ status: Int32, _ audit: AuditLog?, _ sink: LogSink) -> Never {
     audit?.stop()
-    // Last, for the audit log may have said that it lost lines.
+    // Stopped last, because the audit log may have just logged that it dropped lines.
     sink.stop()
-    // Not exit(3), which takes libraries apart that other threads may still use.
+    // Not exit(3), which tears down libraries that other threads may still use.
     _exit(status)
 }
 
-/// Waits for the signal to stop, or for the node to end by itself.
+/// Waits for a stop signal, or for the node to request a stop.
 private final class StopSignals: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `exitReason`; `onHangup` is set once, before anybody waits.
+    // @unchecked Sendable: `monitor` guards `exitReason`; `onHangup` is set once, before the first `wait`.
     enum Reason {
         case signal
         case node(NodeExitReason)
 
-        /// Whether the process goes on with a new node.
+        /// Whether the process continues with a new node.
         var isRestart: Bool {
             switch self {
             case .node(.reinstall), .node(.leaderless): true
@@ -193,24 +193,21 @@ private final class StopSignals: @unchecked Sendable {
             }
         }
 
-        /// Whether the cluster has removed this member.
         var isRemoval: Bool {
             if case .node(.removed) = self { true } else { false }
         }
     }
 
-    /// What tells the process to stop.
     private let stopSignals: [Int32]
     private let monitor = Monitor()
     private var exitReason: NodeExitReason?
     private let set: sigset_t
-    /// Called when the process is told to open its files anew.
+    /// Called on SIGHUP, to reopen the log files.
     var onHangup: () -> Void = {}
 
-    // Signals are blocked in every thread, and taken by `wait` and `stoppable` alone: no handler runs anywhere.
-    /// - Parameter handlesHangup: whether SIGHUP means that files were moved; else it ends the process, as
-    ///   when its terminal is closed.
-    /// - Parameter others: signals to stop besides the usual ones.
+    // Signals are blocked in all threads and consumed only by `wait` and `stoppable`, so no signal handler ever runs.
+    /// - Parameter handlesHangup: whether SIGHUP reopens the log files; otherwise it terminates the process.
+    /// - Parameter others: stop signals in addition to SIGTERM and SIGINT.
     init(handlesHangup: Bool, also others: [Int32]) {
         stopSignals = [SIGTERM, SIGINT] + others
         var set = sigset_t()
@@ -221,10 +218,10 @@ private final class StopSignals: @unchecked Sendable {
         self.set = set
     }
 
-    /// Does a part of the start, which can take minutes: to install a snapshot, or to ask members that are silent.
+    /// Runs a startup step that can take minutes, such as installing a snapshot or polling unresponsive members.
     ///
-    /// - Parameter stop: called on another thread if the process is told to stop meanwhile; must end it. A signal that
-    ///   comes later is left to `wait`.
+    /// - Parameter stop: called on another thread if a stop signal arrives meanwhile; must exit the process. Later
+    ///   signals are left to `wait`.
     func stoppable<Result>(
         by stop: @escaping @Sendable () -> Void, _ work: () throws(NodeError) -> Result
     ) throws(NodeError) -> Result {
@@ -243,7 +240,7 @@ private final class StopSignals: @unchecked Sendable {
 
     private static let pollNanoseconds: UInt64 = 50_000_000
 
-    /// Whether there was a signal to stop; others stay.
+    /// Consumes a pending stop signal, if there is one; other signals stay pending.
     private func consumeStopSignal() -> Bool {
         var set = sigset_t()
         sigemptyset(&set)
@@ -252,14 +249,14 @@ private final class StopSignals: @unchecked Sendable {
         return sigtimedwait(&set, nil, &time) > 0
     }
 
-    /// Waits, and gives the watchdog its turns.
+    /// Waits for a reason to stop, running the watchdog's checks meanwhile.
     func wait(_ watchdog: Watchdog) -> Reason {
         while true {
             if let reason = wait(until: watchdog.turn()) { return reason }
         }
     }
 
-    /// Waits until a moment of the monotonic clock at most, in nanoseconds; nil if there was no reason to end.
+    /// Waits for one signal until `deadline`, in monotonic nanoseconds; returns nil if there is no reason to stop.
     func wait(until deadline: UInt64) -> Reason? {
         var set = set
         let now = MonotonicClock.nanoseconds
@@ -270,7 +267,7 @@ private final class StopSignals: @unchecked Sendable {
         return received > 0 ? handleSignal(of: received) : nil
     }
 
-    /// Does what a signal asks for; nil if that is not to end.
+    /// Handles a signal; returns nil if the node should keep running.
     private func handleSignal(of signal: Int32) -> Reason? {
         if signal == SIGHUP {
             onHangup()
@@ -279,23 +276,23 @@ private final class StopSignals: @unchecked Sendable {
         guard signal == SIGUSR1 else { return .signal }
         monitor.lock()
         defer { monitor.unlock() }
-        // A node may report its end twice; the second report is about nothing any more.
+        // A node may report its exit twice; ignore the signal for a reason that was already consumed.
         guard let end = exitReason else { return nil }
         exitReason = nil
         return .node(end)
     }
 
-    /// Drops what a node that has stopped reported of its end a second time.
+    /// Discards a duplicate exit reason from a node that has already stopped.
     func clearExitReason() {
         monitor.lock()
         exitReason = nil
         monitor.unlock()
     }
 
-    /// Ends `wait` from another thread.
+    /// Makes `wait` return `reason`; called from another thread.
     func end(_ reason: NodeExitReason) {
         monitor.lock()
-        // Whoever was removed, or has failed, must not found a cluster.
+        // Keep an earlier reason: a member that was removed or has failed must not force a new cluster.
         if case .leaderless = reason, exitReason != nil { return monitor.unlock() }
         exitReason = reason
         monitor.unlock()

@@ -5,9 +5,9 @@
 internal import NIOCore
 
 enum Processors {
-    /// Those that taskset, CPUAffinity= and the quota of a container or of a unit leave; at least 1.
+    /// The processors allowed by taskset, CPUAffinity= and the CPU quota of a container or systemd unit; at least 1.
     static let count: Int = {
-        // NIO knows the quota of a container, which is that of the topmost control group it sees. A unit's is below.
+        // NIO reads only the quota of the topmost visible cgroup, a container's; a systemd unit's cgroup is nested.
         let groups = ProcessStatistics.text(of: "/proc/self/cgroup").split(separator: "\n")
         let own = groups.first { $0.hasPrefix("0::/") }?.dropFirst(3) ?? ""
         return count(
@@ -15,16 +15,15 @@ enum Processors {
             quota: ProcessStatistics.text(of: "/sys/fs/cgroup\(own)/cpu.max"))
     }()
 
-    /// Those for which threads are made.
-    ///
-    /// One thread executes all writes, so more would only cost memory and wake-ups.
+    /// The processor count that sizes thread pools; capped because a single thread executes all writes, so more threads
+    /// would only cost memory and wake-ups.
     static let used = min(count, 16)
 
-    /// The same as `count` of what the kernel says; an empty text bounds nothing.
+    /// Computes the processor count from the contents of kernel files; an empty string imposes no limit.
     ///
     /// - Parameters:
-    ///   - status: has the processors that the process may run on, as bits of hexadecimal digits.
-    ///   - quota: microseconds of processor time ("max" if there is no bound), and in how many they may be used.
+    ///   - status: the contents of /proc/self/status, which has the affinity mask in hexadecimal.
+    ///   - quota: the contents of cpu.max: the CPU time ("max" if unlimited) and the period, in microseconds.
     static func count(of online: Int, status: String, quota: String) -> Int {
         var count = online
         let label = "Cpus_allowed:"

@@ -1,8 +1,6 @@
-// ServiceManager.swift: tells the manager that started the process when it serves, that it lives, when it stops.
-// Belongs here: systemd's notification socket. Never here: when that is (ClientPorts.swift, Process.swift,
-// Watchdog.swift).
-// Source: sd_notify(3): one datagram to the socket in NOTIFY_SOCKET; etcd says READY=1, and Debian's unit of
-// etcd has Type=notify.
+// ServiceManager.swift: reports readiness, liveness and shutdown to systemd.
+// Belongs here: the notification socket. Never here: when to notify (ClientPorts.swift, Process.swift, Watchdog.swift).
+// Source: sd_notify(3): one datagram to NOTIFY_SOCKET; etcd sends READY=1, and Debian's etcd unit has Type=notify.
 
 internal import Glibc
 internal import Logging
@@ -11,14 +9,13 @@ enum ServiceManager {
     enum State: String {
         case ready = "READY=1"
         case stopping = "STOPPING=1"
-        /// To be said again and again if `keepaliveNanoseconds` says so.
+        /// Must be sent every `keepaliveNanoseconds`, unless that is nil.
         case alive = "WATCHDOG=1"
-        /// For ten minutes `alive` need not be said: a large snapshot takes long to install.
+        /// Extends the watchdog timeout by ten minutes, because installing a large snapshot is slow.
         case startingAnew = "EXTEND_TIMEOUT_USEC=600000000"
     }
 
-    /// Half of the time after which a process that has not said `alive` is ended; nil if this one need not
-    /// (sd_watchdog_enabled(3)).
+    /// Half of systemd's watchdog timeout; nil if the watchdog is off for this process (sd_watchdog_enabled(3)).
     static var keepaliveNanoseconds: UInt64? {
         guard let limit = variable("WATCHDOG_USEC").flatMap({ UInt64($0) }),
             (1..<UInt64.max / 1000).contains(limit)
@@ -27,7 +24,7 @@ enum ServiceManager {
         return limit * 500
     }
 
-    /// Says that the node serves, and warns if that can't be said: the manager would wait for it without end.
+    /// Reports readiness, and warns on failure, because the service manager would otherwise wait forever.
     static func notifyReady(_ logger: Logger) {
         guard let code = notify(.ready) else { return }
         logger.warning(
@@ -37,9 +34,7 @@ enum ServiceManager {
             """, metadata: ["error": "\(String(cString: strerror(code)))"])
     }
 
-    /// Does nothing where no manager wants to know; one that can't be reached keeps nobody from serving.
-    ///
-    /// - Returns: the errno if there is one that can't be reached.
+    /// Sends a notification without blocking, if NOTIFY_SOCKET is set; returns the errno on failure.
     @discardableResult
     static func notify(_ state: State) -> Int32? {
         guard let path = variable("NOTIFY_SOCKET") else { return nil }
@@ -61,7 +56,7 @@ enum ServiceManager {
         getenv(name).map { String(cString: $0) }
     }
 
-    /// A path, or with a leading @ a name without a file; nil for what is neither.
+    /// The address for an absolute path, or for an abstract socket name with a leading @; nil for anything else.
     private static func address(_ path: String) -> (sockaddr_un, socklen_t)? {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
@@ -71,7 +66,7 @@ enum ServiceManager {
         else { return nil }
         if first == UInt8(ascii: "@") { name[0] = 0 }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
-        // A name without a file ends with the address; a path has its zero in it.
+        // The length includes the terminating zero of a path; an abstract name has none.
         let counted = name.count + (name[0] == 0 ? 0 : 1)
         let start = MemoryLayout<sockaddr_un>.offset(of: \.sun_path) ?? 0
         return (address, socklen_t(start + counted))

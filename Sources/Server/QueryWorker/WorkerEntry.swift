@@ -6,7 +6,6 @@ internal import CProcess
 internal import Glibc
 internal import Query
 
-/// Exit statuses of a worker.
 enum WorkerExit: Int32 {
     case done = 0
     case disconnected = 70
@@ -14,7 +13,7 @@ enum WorkerExit: Int32 {
     case otherVersion
 }
 
-/// Executes one query and exits if a member started this process as its worker; otherwise prepares for starting such.
+/// If this process is a query worker, executes one query and exits; otherwise prepares for spawning workers.
 public func runQueryWorkerIfRequested() {
     guard let version = getenv(WorkerProgram.variable) else { return WorkerProgram.open() }
     guard String(cString: version) == "\(WorkerFrame.protocolVersion)" else {
@@ -27,10 +26,10 @@ public func runQueryWorkerIfRequested() {
 }
 
 private enum WorkerLimits {
-    /// SQLite's 64 MiB, a response message of 64 MiB while its buffer doubles, and one escaped value.
+    /// Enough for SQLite's 64 MiB, a response message of 64 MiB while its buffer doubles, and one escaped value.
     private static let dataBytes: rlim_t = 384 << 20
     private static let stackBytes: rlim_t = 8 << 20
-    /// Above the longest deadline: it applies only if the member is unable to kill the worker.
+    /// Longer than any query deadline, so it applies only if the member is unable to kill the worker.
     private static let cpuSeconds: rlim_t = 65
 
     static func apply() -> Bool {
@@ -40,7 +39,7 @@ private enum WorkerLimits {
             _ = write(score, "1000", 4)
             close(score)
         }
-        // The member blocks the signals that stop it, and a child inherits that.
+        // The member blocks its stop signals, and the worker inherits that signal mask.
         var none = sigset_t()
         sigemptyset(&none)
         sigprocmask(SIG_SETMASK, &none, nil)

@@ -23,7 +23,6 @@ final class WorkerLauncher: Sendable {
         warning = RateLimitedWarning(logger)
     }
 
-    /// Slots for queries that run in these workers.
     func makeSlots(
         memoryBytesMax: Int = Query.memoryBytesMax, statistics: @escaping @Sendable () -> MemberStatistics
     ) -> QuerySlots {
@@ -32,7 +31,7 @@ final class WorkerLauncher: Sendable {
         )
     }
 
-    /// Kills all workers and lets no further one start.
+    /// Kills all workers, and prevents new ones from starting.
     func stop() {
         for entry in entries.withLock({ $0.take() }) ?? [] {
             entry.worker?.kill(because: Self.stopping)

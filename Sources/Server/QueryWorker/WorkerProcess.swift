@@ -1,6 +1,6 @@
 // WorkerProcess.swift: the child process that executes one query, as its member sees it.
-// Belongs here: killing and reaping it, explaining its exit. Never here: what it is told (WorkerSession.swift).
-// Invariant: its id is signalled only before it is reaped, so a reused id is never hit.
+// Belongs here: killing and reaping it, explaining its exit. Never here: the messages to it (WorkerSession.swift).
+// Invariant: the PID is signaled only before the process is reaped, so a reused PID is never hit.
 
 internal import Glibc
 internal import Query
@@ -9,14 +9,14 @@ internal import Synchronization
 final class WorkerProcess: QueryWorker {
     private struct State {
         var child: (pid: pid_t, socket: Int32)?
-        /// Why the member killed it.
+        /// Why the member killed the worker.
         var cancellation: QueryFailure?
     }
 
     private let state = Mutex(State())
     private let report: @Sendable (QueryFailure) -> Void
 
-    /// - Parameter report: told if the process cannot start, or exits unexpectedly.
+    /// - Parameter report: called if the process cannot start, or exits unexpectedly.
     init(report: @escaping @Sendable (QueryFailure) -> Void) {
         self.report = report
     }
@@ -48,7 +48,7 @@ final class WorkerProcess: QueryWorker {
 
     func kill() { kill(because: .stopped) }
 
-    /// Any thread; the query fails with the first reason that is given.
+    /// Kills the worker from any thread; the query fails with the first reason given.
     func kill(because reason: QueryFailure) {
         state.withLock {
             $0.cancellation = $0.cancellation ?? reason
@@ -68,7 +68,7 @@ final class WorkerProcess: QueryWorker {
 
     func reap() { _ = waitForExit() }
 
-    /// Kills the process and returns its wait status; one that is exiting already keeps its own status.
+    /// Kills the process and returns its wait status; a process that is already exiting keeps its own status.
     private func waitForExit() -> Int32 {
         guard let child = state.withLock({ $0.child.take() }) else { return 0 }
         Glibc.kill(child.pid, SIGKILL)

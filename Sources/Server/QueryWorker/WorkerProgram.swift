@@ -1,5 +1,5 @@
 // WorkerProgram.swift: this program, kept open so that it can be executed again as a query worker.
-// Belongs here: finding it, a worker's arguments and environment. Never here: a worker's life (WorkerProcess.swift).
+// Belongs here: locating it, a worker's arguments and environment. Never here: running workers (WorkerProcess.swift).
 // An open descriptor stays executable after a package upgrade has replaced the file, and needs no /proc.
 
 internal import CProcess
@@ -7,7 +7,6 @@ internal import Glibc
 internal import Query
 internal import Synchronization
 
-/// How to start a worker.
 struct WorkerProgram: Sendable {
     /// The name of a worker in process lists.
     static let name = "martlet-sql"

@@ -1,12 +1,12 @@
-// Configuration+Explain.swift: which flags a port or a file that cannot be used came from.
-// Belongs here: flags beside their values. Never here: texts of the faults (Transport/API/TransportError.swift).
+// Configuration+Explain.swift: names the flags behind an unusable port or file in error messages.
+// Belongs here: mapping values to flags. Never here: the error messages (Transport/API/TransportError.swift).
 
 internal import Etcd
 internal import Settings
 internal import Transport
 
 extension Configuration {
-    /// An error of Transport, with the flags that named its file or its address.
+    /// The error's message, followed by the flags that specified its file or address.
     func explain(_ error: TransportError) -> String {
         let flags: [String] =
             switch error {
@@ -31,7 +31,7 @@ extension Configuration {
     }
 
     private func flags(naming paths: [String]) -> [String] {
-        // Those of our own make nobody gave, and another one is made where they are missing.
+        // Self-signed files are generated, not named by a flag, so point to the flag that generates them.
         if isSelfSigned, paths.contains(where: { [certFile, keyFile].contains($0) }) {
             return ["--auto-tls"]
         }

@@ -1,12 +1,12 @@
-// Configuration+Files.swift: whether the certificates and keys that a start reads can be used now.
-// Belongs here: trying them. Never here: what is in them (Transport/TLS, AuthSettings+Loaded.swift), following files
-// that change (TLSContextSource.swift, JWTKeySource.swift).
+// Configuration+Files.swift: checks whether the certificates and keys needed at startup can be loaded.
+// Belongs here: a trial load. Never here: parsing them (Transport/TLS, AuthSettings+Loaded.swift), reloading changed
+// files (TLSContextSource.swift, JWTKeySource.swift).
 
 package import Settings
 internal import Transport
 
 extension Configuration {
-    /// Why a start would fail now for a certificate, or for a key of `--auth-token`; nil if it would not.
+    /// The error from loading the certificates or the `--auth-token` keys now; nil if they all load.
     package func credentialFilesError() -> String? {
         do throws(TransportError) {
             try checkClientTLS()

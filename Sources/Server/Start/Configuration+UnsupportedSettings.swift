@@ -1,14 +1,14 @@
-// Configuration+UnsupportedSettings.swift: settings that end the first start of a member, and no later one.
+// Configuration+UnsupportedSettings.swift: settings that are fatal at a member's first start, but ignored later.
 // Belongs here: whether this is a first start. Never here: which settings they are (FlagTable*.swift).
-// Source: etcd passes over --discovery and --proxy where its data directory has a member.
+// Source: etcd ignores --discovery and --proxy if its data directory already has a member.
 
 internal import Logging
 internal import Member
 internal import Settings
 
 extension Configuration {
-    /// Ends a start that would found a cluster where clients of another one look for theirs; of a member that has its
-    /// cluster it warns.
+    /// Refuses unsupported settings at a first start, where ignoring them would bootstrap a separate cluster; only
+    /// warns if the member already has data.
     func checkUnsupportedSettings(in directory: DataDirectory, logger: Logger) throws(NodeError) {
         guard let first = unsupportedSettings.first else { return }
         guard try retainedIdentity(in: directory) != nil else {

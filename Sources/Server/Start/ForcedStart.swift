@@ -1,7 +1,7 @@
-// ForcedStart.swift: when a start carries `--force-new-cluster` out, and what it says of it.
+// ForcedStart.swift: decides when `--force-new-cluster` takes effect, and logs the outcome.
 // Belongs here: the wait for the other members, messages. Never here: dropping them (Offline/ForcedCluster.swift).
-// Why it waits: etcd drops the others at each start for as long as the flag is given. One that was forgotten would tear
-// a healthy cluster apart.
+// Why it waits: etcd drops the other members at every start with the flag, so a forgotten flag splits a healthy
+// cluster.
 
 internal import Etcd
 internal import Logging
@@ -13,7 +13,7 @@ internal import Storage
 internal import Synchronization
 internal import Transport
 
-/// Waits for a leader after a start with the flag; without one, and without a majority, the others count as lost.
+/// Waits for a leader after a start with the flag; without one or a reachable majority, the peers count as lost.
 final class ForcedStart: Sendable {
     private let directory: DataDirectory
     private let pollsMin: Int
@@ -22,18 +22,18 @@ final class ForcedStart: Sendable {
     private let thread = Mutex<SystemThread?>(nil)
 
     private static let pollMilliseconds = 100
-    /// Looks without a leader after which there is none to come: 30 s, or as many election timeouts if they are longer.
+    /// The number of leaderless polls before giving up: 30 s, or 30 election timeouts if that is longer.
     ///
-    /// Counted and not timed: a process that was paused has to have had the time to hear the others.
+    /// Polls are counted instead of elapsed time, so that a process that was paused still has time to hear from peers.
     private static func pollsMin(electionTimeoutMilliseconds: Int) -> Int {
         30 * max(1000, electionTimeoutMilliseconds) / pollMilliseconds
     }
-    /// Looks between two attempts to reach the others.
+    /// The number of polls between two attempts to connect to the other members.
     private static let pollsPerAttempt = 50
 
-    /// Nil if the flag is not given, or was heeded; before the store is opened.
+    /// Returns nil if the flag is not set or was already applied; must be called before the store is opened.
     ///
-    /// Finishes what an earlier start has begun: nothing else can open the store then.
+    /// Also completes a forced start that was interrupted, because the store cannot be opened until then.
     init?(
         _ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger
     ) throws(NodeError) {
@@ -60,9 +60,7 @@ final class ForcedStart: Sendable {
         guard isWanted else { return nil }
     }
 
-    /// Begins to wait.
-    ///
-    /// - Parameter ended: told to end the node if the others are lost: then `force` is due.
+    /// Starts waiting; calls `ended` if the other members are lost, after which the caller must call `force`.
     func start(_ node: ServerNode, ended: @escaping @Sendable (NodeExitReason) -> Void) {
         let (status, pages, ownID) = (node.status, node.pages, node.identity.memberID)
         let waiting = SystemThread { [self] in
@@ -75,16 +73,17 @@ final class ForcedStart: Sendable {
                     if settle() { return }
                     continue
                 }
-                // A loop that hangs hears nobody.
+                // A hung event loop cannot hear from a leader, so this poll does not count.
                 guard status.hungLoop == nil else { continue }
                 polls += 1
                 guard polls % Self.pollsPerAttempt == 0 else { continue }
                 if status.isURLUnconfirmed {
-                    // The others never dial this address, so whether they run says nothing about this process.
+                    // Peers never dial this address, so their being up does not mean that this process will get a
+                    // leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
                     if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
                 } else if let reached = reachableMajority(pages, ownID) {
-                    // It may be about to elect a leader, however long that takes.
+                    // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
                     (polls, hasWarned) = (0, !reached.isEmpty)
                 } else if polls >= pollsMin, !stopping.isTriggered {
@@ -95,9 +94,7 @@ final class ForcedStart: Sendable {
         thread.withLock { $0 = waiting }
     }
 
-    /// Ends the wait.
-    ///
-    /// - Parameter isLast: whether the process ends: then an address that does not answer is not waited for.
+    /// Stops waiting; `isLast` means that the process is exiting, so a pending connection attempt is not awaited.
     func stop(isLast: Bool) {
         stopping.trigger()
         if !isLast { thread.withLock { $0 }?.join() }
@@ -117,7 +114,7 @@ final class ForcedStart: Sendable {
             metadata: ["reached": "\(reached.joined(separator: ", "))"])
     }
 
-    /// The other voters that take connections, if they are a majority with this one; empty if that can't be told.
+    /// The peer URLs of voters that accept connections; nil if they and this member are no majority, empty if unknown.
     private func reachableMajority(_ pages: PageStore, _ ownID: UInt64) -> [String]? {
         let voters: [MemberRow]
         do throws(StorageError) {
@@ -125,7 +122,7 @@ final class ForcedStart: Sendable {
                 try MemberTable(connection: reader.connection).all()
             }.filter { $0.role == .voter }
         } catch {
-            // Without tables there is nothing to begin a cluster with.
+            // The member table is unreadable, so there is no usable data for a new cluster either.
             return []
         }
         let reached = voters.filter { $0.id != ownID }.compactMap { row in
@@ -137,7 +134,7 @@ final class ForcedStart: Sendable {
         return reached.count + 1 > voters.count / 2 ? reached : nil
     }
 
-    /// Notes that the flag was heeded; false if that can't be written down yet.
+    /// Marks the flag as applied; returns false if the mark cannot be persisted yet.
     private func settle() -> Bool {
         do throws(CommandError) {
             try ForcedCluster.markApplied(in: directory)
@@ -150,7 +147,7 @@ final class ForcedStart: Sendable {
         return true
     }
 
-    /// Makes the member of a directory the only one of a new cluster; nothing runs on it.
+    /// Makes the directory's member the sole member of a new cluster; no node may be running on the directory.
     static func force(in directory: DataDirectory, _ logger: Logger) throws(NodeError) {
         logger.warning("--force-new-cluster: the other members are lost, and are dropped")
         let (members, cluster) = try withNodeErrors { () throws(CommandError) in

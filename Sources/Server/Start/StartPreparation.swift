@@ -8,13 +8,13 @@ internal import Offline
 internal import Settings
 internal import Storage
 
-/// What a process does once, before its first node.
+/// The steps that a process runs once, before its first node starts.
 struct StartPreparation {
     private let given: Configuration
     private let isCalledEtcd: Bool
     private let logger: Logger
 
-    /// A locked directory, and what is to be done with it.
+    /// A locked data directory, and the decision on how to start from it.
     struct Opened {
         let directory: DataDirectory
         let etcd: EtcdFiles
@@ -25,9 +25,9 @@ struct StartPreparation {
         (given, self.isCalledEtcd, self.logger) = (configuration, isCalledEtcd, logger)
     }
 
-    /// Locks the data directory, migrates what is in it, and finds out what the settings leave open.
+    /// Locks the data directory, migrates its data if needed, and completes the configuration by discovery.
     ///
-    /// - Parameter loops: answer liveness probes meanwhile.
+    /// - Parameter loops: serve liveness probes meanwhile.
     func run(loops: NodeLoops) throws(NodeError) -> (DataDirectory, Configuration) {
         var configuration = given
         loops.openProbePortsEarly(configuration, logger: logger)
@@ -39,7 +39,7 @@ struct StartPreparation {
                 configuration: configuration, directory: directory, logger: logger
             ).run()
         }
-        // A member with data asks no DNS who the members are; one without needs the answer for its certificates.
+        // A migrating member needs certificates now, and no DNS discovery; a new member's certificates depend on it.
         let migrates = opened.decision == .migrate && !configuration.k8sDqlite.isOn
         if migrates {
             try configuration.makeCertificates(in: directory, logger: logger)
@@ -55,9 +55,7 @@ struct StartPreparation {
         return (directory, configuration)
     }
 
-    /// Decides by what is on disk, and locks the directory for as long as the process runs.
-    ///
-    /// A directory that is refused stays as it was.
+    /// Decides how to start from what is on disk, and locks the directory; a refused directory is left unchanged.
     func open() throws(NodeError) -> Opened {
         guard !InputFile.isFile(given.dataDirectory) else {
             throw .configuration(
@@ -70,12 +68,12 @@ struct StartPreparation {
             let etcd = EtcdFiles(layout, walDirectory: given.walDirectory)
             let logFolder = layout.logFolder(for: given)
             let decision = try decide(layout, etcd, logFolder)
-            // k8s-dqlite's directory is no part of etcd's interface.
+            // Only etcd's layout is upgraded, since tools for etcd never look into k8s-dqlite's directory.
             let directory = try layout.open(
                 logFolder: logFolder, on: disk, upgrades: !given.k8sDqlite.isOn
             ) { text, isWarning in logger.log(level: isWarning ? .warning : .info, "\(text)") }
             try withStorageErrors(in: directory.path) { () throws(StorageError) in
-                // Otherwise the member would fail only when it needs its next file.
+                // Check write permission now; otherwise the member would fail only when it creates its next file.
                 for folder in [directory.path, directory.logPath]
                 where access(folder, W_OK) != 0 && errno == EACCES {
                     throw .disk(.denied(path: folder, operation: "write"))

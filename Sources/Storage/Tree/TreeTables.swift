@@ -1,26 +1,26 @@
-// TreeTables.swift: the tree of etcd's API v2, as rows: nodes, and the last events.
-// Belongs here: the tables and one statement each. Never here: what a request may do (Member/V2).
-// A node lies under the number of its directory, so that the children of one are a range of the table. The tables are
-// made on first use: a store that was never asked over API v2 has none of them.
+// TreeTables.swift: stores the nodes and recent events of etcd's API v2 tree as rows.
+// Belongs here: the tables and their SQL statements. Never here: request semantics (Member/V2).
+// Nodes are keyed by their parent directory's ID, so a directory's children are a contiguous range of the table. The
+// tables are created on first use, so a store that never used API v2 has none.
 
 /// A key with its value, or a directory.
 public struct TreeNode: Equatable, Sendable {
-    /// The number of the directory that it lies in.
+    /// The ID of the parent directory.
     public var parent: Int64
-    /// Its name there, one part of its path.
+    /// The last component of the node's path.
     public var name: [UInt8]
-    /// The number under which its children lie; 0 for a key.
+    /// The directory ID that the node's children have as `parent`; 0 for a key.
     public var directory: Int64
-    /// What clients stored; empty for a directory.
+    /// The key's value; empty for a directory.
     public var value: [UInt8]
-    /// The index of the change that made it.
+    /// The index of the change that created the node.
     public var createdIndex: Int64
     /// The index of its last change.
     public var modifiedIndex: Int64
-    /// When it ends, in nanoseconds of the tree's own time; 0 for never.
+    /// The expiration time in nanoseconds on the tree's clock (`TreeState.time`); 0 for never.
     public var expires: Int64
 
-    /// A node.
+    /// Creates a node.
     public init(
         parent: Int64, name: [UInt8], directory: Int64 = 0, value: [UInt8] = [],
         createdIndex: Int64, modifiedIndex: Int64, expires: Int64 = 0
@@ -38,20 +38,20 @@ public struct TreeNode: Equatable, Sendable {
     public var isDirectory: Bool { directory != 0 }
 }
 
-/// A change, as watches tell it.
+/// A change to the tree, as reported to watchers.
 public struct TreeEvent: Equatable, Sendable {
     /// The index of the change.
     public var index: Int64
-    /// The path of what was changed.
+    /// The path of the changed node.
     public var path: [UInt8]
-    /// Whether it only prolonged the life of a key: that is told to nobody.
+    /// Whether the change only refreshed a TTL; watchers are not notified of refreshes.
     public var isRefresh: Bool
-    /// Whether a directory went, and with it all that lay in it.
+    /// Whether the change removed a directory with all its descendants.
     public var removesDirectory: Bool
-    /// The event as clients read it.
+    /// The encoded event, as sent to clients.
     public var body: [UInt8]
 
-    /// A change.
+    /// Creates an event.
     public init(
         index: Int64, path: [UInt8], isRefresh: Bool = false, removesDirectory: Bool = false,
         body: [UInt8]
@@ -64,18 +64,18 @@ public struct TreeEvent: Equatable, Sendable {
     }
 }
 
-/// What the tree knows of time, and where its count began.
+/// The tree's clock and initial index.
 public struct TreeState: Equatable, Sendable {
-    /// The index of a tree without events.
+    /// The tree's index before its first event.
     public var firstIndex: Int64
-    /// The tree's own time, in nanoseconds, when a leader last wrote it down; it stands still while nobody leads.
+    /// The tree's clock in nanoseconds, as last persisted by a leader; it does not advance without a leader.
     public var time: Int64
-    /// What is added to it to get the time since 1970.
+    /// The offset that converts `time` to Unix time.
     public var offset: Int64
-    /// How many nodes have ended because their time was over.
+    /// The number of nodes that have expired.
     public var expired: Int64 = 0
 
-    /// A state.
+    /// Creates a state.
     public init(firstIndex: Int64, time: Int64 = 0, offset: Int64 = 0) {
         self.firstIndex = firstIndex
         self.time = time
@@ -105,17 +105,17 @@ public final class TreeTables {
     private let deleteEvent: Statement
     private let selectState: Statement
     private let replaceState: Statement
-    /// Those that follow a path, by the number of its names less one.
+    /// Statements that resolve a path, indexed by the number of path components minus 1.
     private let walks: [Statement]
     private let lookups: [Statement]
 
-    /// The most names of a path that one statement follows.
+    /// The maximum number of path components that one statement resolves.
     public static let walkDepthMax = 8
-    /// Bytes of values after which one read of children ends.
+    /// One call of `children` stops after reading this many bytes of values.
     private static let valueBytesPerRead = 1 << 20
     private static let columns = "dir, name, sub, val, cidx, midx, expires"
 
-    /// The statements on a connection; each is prepared when it is first used.
+    /// Each statement is prepared on first use.
     init(connection: Connection) {
         self.connection = connection
         let nodes = "SELECT \(Self.columns) FROM v2_node"
@@ -157,13 +157,13 @@ public final class TreeTables {
         lookups = counts.map { connection.statement(Self.lookup($0)) }
     }
 
-    /// Whether anybody has made the tables.
+    /// Whether the tables have been created.
     public func exist() throws(StorageError) -> Bool {
         if !isKnownToExist { isKnownToExist = try Schema.hasTable("v2_state", on: connection) }
         return isKnownToExist
     }
 
-    /// Makes the tables, inside the caller's transaction.
+    /// Creates the tables inside the caller's transaction.
     public func create(_ state: TreeState) throws(StorageError) {
         try connection.execute(
             """
@@ -191,7 +191,7 @@ public final class TreeTables {
         return try selectNode.step() ? Self.node(selectNode) : nil
     }
 
-    /// The node at a path of one to `walkDepthMax` names; nil if there is none.
+    /// The node at a path of 1 to `walkDepthMax` components; nil if there is none.
     public func node(
         at names: [[UInt8]], below root: Int64
     ) throws(StorageError) -> TreeNode? {
@@ -201,22 +201,22 @@ public final class TreeTables {
         return try walk.step() ? Self.node(walk) : nil
     }
 
-    /// What one statement tells of a node.
+    /// The result of `lookup`.
     public struct Lookup {
         /// The node.
         public let node: TreeNode
         /// The index of the last event.
         public let index: Int64
-        /// The value of another node; empty if there is none.
+        /// The value of the second node requested; empty if that node does not exist.
         public let other: [UInt8]
     }
 
-    /// The node at such a path, the index of the last event, and the value of one more node; nil if there is no such
-    /// node, or no event.
+    /// Reads the node at a path, the last event's index and a second node's value; nil if the first node is missing or
+    /// there are no events.
     ///
-    /// One statement is a transaction by itself: this is what the commonest request costs.
+    /// A single statement is an implicit transaction, so the most common request needs no explicit one.
     ///
-    /// - Parameter whilePinned: called while the statement still sees that state.
+    /// - Parameter whilePinned: called while the statement's read transaction is still open.
     public func lookup(
         at names: [[UInt8]], below root: Int64, andIn parent: Int64, named other: [UInt8],
         whilePinned: () -> Void
@@ -241,11 +241,11 @@ public final class TreeTables {
                 """)
     }
 
-    /// - Parameter more: what is selected besides the node at the end.
+    /// - Parameter more: additional result columns after those of the final node.
     private static func walk(_ count: Int, more: String = "") -> String {
         let columns = columns.split(separator: ", ").map { "n\(count).\($0)" }
         var sql = "SELECT \(columns.joined(separator: ", "))\(more) FROM v2_node n1"
-        // In this order, and only through directories: 0 is the number of none.
+        // CROSS JOIN fixes the join order; `sub <> 0` descends only through directories.
         for depth in 1..<count {
             sql += " CROSS JOIN v2_node n\(depth + 1) ON n\(depth).sub <> 0"
             sql += " AND n\(depth + 1).dir = n\(depth).sub AND n\(depth + 1).name = ?\(depth + 2)"
@@ -260,7 +260,7 @@ public final class TreeTables {
         }
     }
 
-    /// Stores a node in the place of the one of its name.
+    /// Inserts a node, replacing any node with the same parent and name.
     public func set(_ node: TreeNode) throws(StorageError) {
         replaceNode.bind(1, node.parent)
         node.name.withUnsafeBytes { replaceNode.bind(2, copying: $0) }
@@ -272,16 +272,16 @@ public final class TreeTables {
         try replaceNode.run()
     }
 
-    /// Removes a node; its children are the caller's to remove.
+    /// Removes a node; the caller must remove its children.
     public func remove(_ node: TreeNode) throws(StorageError) {
         deleteNode.bind(1, node.parent)
         node.name.withUnsafeBytes { deleteNode.bind(2, copying: $0) }
         try deleteNode.run()
     }
 
-    /// Children of a directory by name, after this one; at most so many, and fewer if their values are large.
+    /// Returns up to `limit` children of a directory that sort after `name`; fewer if their values are large.
     ///
-    /// There are no more only if there are none.
+    /// Only an empty result means that there are no more children.
     public func children(
         of directory: Int64, after name: [UInt8] = [], limit: Int
     ) throws(StorageError) -> [TreeNode] {
@@ -299,7 +299,7 @@ public final class TreeTables {
         return nodes
     }
 
-    /// The numbers of the directories in a directory.
+    /// The IDs of a directory's direct subdirectories.
     public func directories(in directory: Int64) throws(StorageError) -> [Int64] {
         defer { selectDirectories.reset() }
         selectDirectories.bind(1, directory)
@@ -316,14 +316,14 @@ public final class TreeTables {
         return try countChildren.step() ? Int(countChildren.integer(0)) : 0
     }
 
-    /// How many keys lie in a directory and in those below it: reads all of them.
+    /// Counts the keys in a directory recursively, reading every descendant.
     public func countKeys(below directory: Int64) throws(StorageError) -> Int {
         defer { countAll.reset() }
         countAll.bind(1, directory)
         return try countAll.step() ? Int(countAll.integer(0)) : 0
     }
 
-    /// Where the directory of a number lies; nil for a root.
+    /// The parent and name of the directory with this ID; nil for a root.
     public func location(
         ofDirectory number: Int64
     ) throws(StorageError) -> (parent: Int64, name: [UInt8])? {
@@ -333,13 +333,13 @@ public final class TreeTables {
         return (selectDirectory.integer(0), Array(selectDirectory.bytes(1)))
     }
 
-    /// The greatest number of a directory; 0 if there is none.
+    /// The highest directory ID; 0 if there are no directories.
     public func lastDirectory() throws(StorageError) -> Int64 {
         defer { selectLastDirectory.reset() }
         return try selectLastDirectory.step() ? selectLastDirectory.integer(0) : 0
     }
 
-    /// The node that ends first of those that end.
+    /// The node with the earliest expiration time; nil if no node has a TTL.
     public func firstExpiring() throws(StorageError) -> TreeNode? {
         defer { selectExpiring.reset() }
         return try selectExpiring.step() ? Self.node(selectExpiring) : nil
@@ -369,14 +369,14 @@ public final class TreeTables {
         try deleteEvent.run()
     }
 
-    /// The first event that is left, and how long its body is; nil if there are none.
+    /// The index and body size of the oldest retained event; nil if there are no events.
     public func firstEvent() throws(StorageError) -> (index: Int64, byteCount: Int)? {
         defer { selectFirstEvent.reset() }
         guard try selectFirstEvent.step() else { return nil }
         return (selectFirstEvent.integer(0), Int(selectFirstEvent.integer(1)))
     }
 
-    /// How long the bodies of all events are together.
+    /// The total size of all event bodies.
     public func eventBytes() throws(StorageError) -> Int {
         defer { sumEvents.reset() }
         return try sumEvents.step() ? Int(sumEvents.integer(0)) : 0
@@ -398,7 +398,7 @@ public final class TreeTables {
         }
     }
 
-    /// The last index of which there is an event; nil if there are none.
+    /// The index of the newest event; nil if there are no events.
     public func lastEvent() throws(StorageError) -> Int64? {
         defer { selectLastEvent.reset() }
         return try selectLastEvent.step() ? selectLastEvent.integer(0) : nil

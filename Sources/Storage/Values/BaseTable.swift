@@ -1,4 +1,4 @@
-// BaseTable.swift: the versions against which deltas are stored, and the list of those that were compacted.
+// BaseTable.swift: the bases against which deltas are stored, and the list of bases whose revision was compacted.
 // Belongs here: the tables `value_base` and `value_stale`. Never here: when a base is made (ValueEncoder.swift) or
 // removed (Compactor.swift, FormatConverter.swift).
 
@@ -34,7 +34,7 @@ final class BaseTable {
         deleteStale = connection.statement("DELETE FROM value_stale WHERE base = ?")
     }
 
-    /// The header of a change's value; nil if the change is gone, or its value is plain.
+    /// The header of the value written at `revision`; nil if the row is gone or its value is not encoded.
     func reference(of revision: Int64) throws(StorageError) -> ValueReference? {
         guard revision != 0 else { return nil }
         defer { selectEncoded.reset() }
@@ -60,13 +60,13 @@ final class BaseTable {
         try unmarkStale(base)
     }
 
-    /// Lists a base whose own change is about to be removed, while later versions need it.
+    /// Marks a base as stale: its own row in `log` is about to be removed, but later versions still need the base.
     func markStale(_ base: Int64) throws(StorageError) {
         insertStale.bind(1, base)
         try insertStale.run()
     }
 
-    /// Takes the oldest stale base off the list.
+    /// Removes the oldest base from the stale list and returns it.
     func takeStale() throws(StorageError) -> (base: Int64, key: [UInt8])? {
         let found =
             try firstStale.step() ? (firstStale.integer(0), Array(firstStale.bytes(1))) : nil

@@ -1,4 +1,4 @@
-// CompressedBlock.swift: bytes compressed with LZ4, behind their length, for those who send values rather than pages.
+// CompressedBlock.swift: length-prefixed LZ4 compression, for forwarded requests and archive files.
 // Belongs here: the framing. Never here: what is sent (Member/Cluster).
 
 /// A little-endian length of four bytes, and an LZ4 block.
@@ -6,7 +6,7 @@ package enum CompressedBlock {
     /// Below this, compression costs more than it saves.
     private static let bytesMin = 1024
 
-    /// The block; nil unless it saves at least an eighth.
+    /// Returns the compressed block; nil unless compression saves at least an eighth.
     package static func compress(_ bytes: [UInt8]) -> [UInt8]? {
         guard bytes.count >= bytesMin else { return nil }
         return bytes.withUnsafeBytes { plain -> [UInt8]? in
@@ -23,7 +23,7 @@ package enum CompressedBlock {
         }
     }
 
-    /// The bytes in a block; nil if it is malformed, or they are more than `bytesMax`.
+    /// Returns the original bytes; nil if the block is malformed or would expand beyond `bytesMax`.
     package static func decompress(_ block: [UInt8], bytesMax: Int) -> [UInt8]? {
         block.withUnsafeBytes { block -> [UInt8]? in
             guard block.count > 4 else { return nil }

@@ -5,17 +5,17 @@ internal import CSQLite
 
 /// Lets SQL on one connection read values; statements may use the expressions for as long as this object lives.
 public final class StoredValueSQL {
-    /// The SQL functions, which are not meant for the statements of clients.
+    /// The names of the SQL functions, which clients' statements must not call.
     public static let functionNames = ["decoded_value", "decoded_size"]
 
     private let decoder: ValueDecoder
 
-    /// The plain value of a column `log.val`.
+    /// An SQL expression for the decoded value of `column`, which must refer to `log.val`.
     public static func value(_ column: String) -> String {
         "CASE typeof(\(column)) WHEN 'text' THEN decoded_value(\(column)) ELSE \(column) END"
     }
 
-    /// The length of that value, without decoding it.
+    /// An SQL expression for the decoded length of `column`, which is computed without decoding the value.
     public static func size(_ column: String) -> String {
         "CASE typeof(\(column)) WHEN 'text' THEN decoded_size(\(column)) ELSE length(\(column)) END"
     }

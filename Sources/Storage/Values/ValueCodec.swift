@@ -10,7 +10,7 @@ struct ValueBuffer: ~Copyable {
     private var start: UnsafeMutableRawPointer?
     private var capacity = 0
 
-    /// Memory that is kept whatever the next value needs.
+    /// A buffer up to this size is kept even if the next value is much smaller.
     private static let keptBytesMax = 256 << 10
 
     deinit {
@@ -32,7 +32,7 @@ struct ValueBuffer: ~Copyable {
 
 /// The compressor's state; decompression needs none.
 struct ValueCodec: ~Copyable {
-    /// No value is larger, because each came through one segment of the log.
+    /// No value is larger, because every value had to fit into one log segment.
     static let bytesMax = LogLimits.segmentBytes
     private static let blockBytes = 32 << 10
     /// Content may move this far in either direction and still be found in the base.
@@ -53,7 +53,7 @@ struct ValueCodec: ~Copyable {
         return count > 0 ? Int(count) : nil
     }
 
-    /// The opposite of `compress`; false unless the result has exactly `size` bytes.
+    /// Decompresses a value; returns false unless the result has exactly `size` bytes.
     static func decompress(
         _ data: UnsafeRawBufferPointer, to output: UnsafeMutableRawPointer, size: Int
     ) -> Bool {
@@ -82,7 +82,7 @@ struct ValueCodec: ~Copyable {
         return used
     }
 
-    /// The opposite of `delta`; false unless the result has exactly `size` bytes.
+    /// Applies a delta to its base; returns false unless the result has exactly `size` bytes.
     static func apply(
         _ delta: UnsafeRawBufferPointer, to base: UnsafeRawBufferPointer,
         output: UnsafeMutableRawPointer, size: Int

@@ -15,7 +15,7 @@ final class ValueDecoder {
     /// A base in memory.
     struct Base {
         let bytes: UnsafeRawBufferPointer
-        /// Its length in the table.
+        /// The base's stored, possibly compressed, length.
         let storedCount: Int
     }
 
@@ -49,7 +49,6 @@ final class ValueDecoder {
         return value
     }
 
-    /// Reads and decompresses a base.
     func base(_ revision: Int64) throws(StorageError) -> Base {
         if let loaded, loaded.revision == revision { return loaded.base }
         loaded = nil

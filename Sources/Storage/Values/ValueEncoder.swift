@@ -11,7 +11,7 @@ final class ValueEncoder {
     let decoder: ValueDecoder
     /// Smaller values stay plain.
     let bytesMin: Int
-    /// Whether the store's format has encoded values.
+    /// Whether the storage format supports encoded values.
     var isEnabled: Bool
     private var codec = ValueCodec()
     private var buffer = ValueBuffer()
@@ -24,7 +24,6 @@ final class ValueEncoder {
         isEnabled = try FormatTable(connection: connection).state().target >= .encodedValues
     }
 
-    /// Whether a value is to be encoded.
     @inline(__always)
     func accepts(_ value: UnsafeRawBufferPointer) -> Bool {
         isEnabled && value.count >= bytesMin && !ValueCodec.looksRandom(value)
@@ -49,7 +48,7 @@ final class ValueEncoder {
             reference.deltaCount = min(former.deltaCount, .max - 1) + 1
             count += delta
         } else {
-            // Less than an eighth saved is not worth decompressing on every read.
+            // A saving of less than an eighth is not worth decompressing on every read.
             let capacity = value.count - 1 - value.count / 8
             let compressed = ValueCodec.compress(value, to: body, capacity: capacity)
             let data = compressed.map { UnsafeRawBufferPointer(start: body, count: $0) } ?? value
@@ -64,7 +63,7 @@ final class ValueEncoder {
         of value: UnsafeRawBufferPointer, after former: ValueReference,
         to output: UnsafeMutableRawPointer
     ) throws(StorageError) -> Int? {
-        // Each read decodes the base too, so that must not be much larger than the value.
+        // Every read also decodes the base, so the base must not be much larger than the value.
         guard former.size <= 2 * value.count else { return nil }
         let base = try decoder.base(former.base)
         guard base.bytes.count <= 2 * value.count else { return nil }
@@ -73,7 +72,7 @@ final class ValueEncoder {
         {
             return 0
         }
-        // The more versions a base has served, the more are likely to follow and to gain from a new one.
+        // The more deltas a base has, the more versions are likely to follow, so a new base pays off sooner.
         let share = min(max((Int(former.deltaCount) + 1) / 2, 2), 16)
         return codec.delta(
             of: value, against: base.bytes, to: output, capacity: base.storedCount / share)

@@ -1,9 +1,9 @@
 // ValueReference.swift: the header of an encoded value in `log.val`.
-// Belongs here: its bytes, and telling it from a plain value. Never here: compression (ValueCodec.swift).
+// Belongs here: the header's layout and parsing. Never here: compression (ValueCodec.swift).
 // Source: Docs.docc/Values.md. A plain value is a BLOB and an encoded one is TEXT, so both formats have the same
 // columns, and SQLite tells them apart without reading the value.
 
-/// What an encoded value records ahead of its delta.
+/// The header that precedes the delta in an encoded value.
 struct ValueReference: Equatable {
     static let bytes = 26
     /// "encoded" and a NUL, which is all that the `sqlite3` shell prints of such a value.
@@ -15,7 +15,7 @@ struct ValueReference: Equatable {
     var size: Int
     /// The CRC-32C of the plain value.
     var checksum: UInt32
-    /// How many versions have followed the base, this one included; it saturates.
+    /// The number of versions since the base, including this one; saturates at the maximum.
     var deltaCount: UInt16
 
     func write(to output: UnsafeMutableRawPointer) {
@@ -39,7 +39,6 @@ extension ValueReference {
         self.init(base: base, size: Int(size), checksum: checksum, deltaCount: deltaCount)
     }
 
-    /// The error for an encoded value that cannot be decoded.
     static func corruption(_ reason: String) -> StorageError {
         .corrupt(file: "db", offset: 0, reason: "an encoded value \(reason)")
     }
@@ -51,7 +50,7 @@ extension ValueReference {
 }
 
 extension Statement {
-    /// The length of the plain value, from a column that has the stored value or its `ValueReference.sizeColumn`.
+    /// The decoded length of a value, from a column that holds the stored value or its `ValueReference.sizeColumn`.
     @inline(__always)
     func valueCount(_ column: Int32) -> Int {
         switch storageClass(column) {

@@ -1,17 +1,16 @@
-// LogFormat.swift: the bytes of the log: segment header, frame, record.
-// Belongs here: offsets, encoding, checking. Never here: files, order, recovery decisions.
-// Source of truth for people: Docs.docc/WAL.md. Integers are little-endian, checksums CRC-32C.
+// LogFormat.swift: the on-disk format of the log: segment header, frame and record.
+// Belongs here: offsets, encoding, checksums. Never here: files, ordering, recovery decisions.
+// Source: Docs.docc/WAL.md. Integers are little-endian, checksums CRC-32C.
 
 import CChecksum
 
-/// What a record is.
 enum LogRecordType: UInt8 {
     case entry = 1
     case hardState = 2
     case checkpointIntent = 3
-    /// Entries after `index` are void; the one at `index` has `term`.
+    /// Discards the entries after `index`; the entry at `index` has `term`.
     case truncation = 4
-    /// All entries are void; the log goes on after `index`, whose term is `term`.
+    /// Discards all entries; the log continues after `index`, whose term is `term`.
     case reset = 5
 }
 
@@ -24,7 +23,7 @@ enum LogRecordType: UInt8 {
 /// 12 u64 index  (entry, truncation, reset; hard state: commit; intent: 0)
 /// 20 u64 term   (intent: 0)
 /// ```
-/// The first 8 bytes are the same in every version: whoever does not know a record can tell whether it is whole.
+/// The first 8 bytes are the same in every version, so a reader can verify a record of an unknown type or version.
 struct LogRecordHeader: Equatable {
     static let bytes = 28
     static let version: UInt8 = 1
@@ -35,7 +34,7 @@ struct LogRecordHeader: Equatable {
     var term: UInt64
     var length: Int
 
-    /// Appends the record to a queue; its CRC stays open until `seal`.
+    /// Appends the record to `buffer`; `LogStore.seal(_:in:salt:)` fills in the CRC later.
     func encode(payload: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {
         precondition(payload.count == length, "payload of \(payload.count), not \(length)")
         withUnsafeTemporaryAllocation(byteCount: Self.bytes, alignment: 8) { header in
@@ -52,8 +51,7 @@ struct LogRecordHeader: Equatable {
         buffer.append(contentsOf: payload)
     }
 
-    /// Header and payload together of the record at `offset`, whatever its type and version; nil if not even a header
-    /// fits into `bytes`.
+    /// The total size of the record at `offset`, of any type and version; nil if `bytes` is too short for a header.
     static func recordBytes(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int? {
         guard offset + Self.bytes <= bytes.count else { return nil }
         return Self.bytes + Int(bytes.load(at: offset + 4, as: UInt32.self))
@@ -80,16 +78,15 @@ struct LogRecordHeader: Equatable {
         self.length = length
     }
 
-    /// Header and payload together.
     var recordBytes: Int { Self.bytes + length }
 
-    /// The CRC the record at `offset` should carry; the record must lie within `bytes`.
+    /// Computes the CRC of the record at `offset`, which must lie entirely within `bytes`.
     func checksum(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> UInt32 {
         crc32c(0, bytes, from: offset + 4, count: recordBytes - 4)
     }
 }
 
-/// What stands before the records of one write: 32 bytes on a sector boundary.
+/// The 32-byte header that precedes the records of one write, aligned to a sector boundary.
 ///
 /// ```
 /// 0  u32 CRC of bytes 4 to 31, started with the frame's sector number in its segment
@@ -99,8 +96,8 @@ struct LogRecordHeader: Equatable {
 /// 16 u64 sequence of the segment
 /// 24 u64 salt of the log
 /// ```
-/// A frame is written by one write and followed by one sync before the next frame is begun. So a
-/// frame header that is whole proves that every frame before it was once durable.
+/// Each frame takes one write and is synced before the next frame is written. An intact frame header therefore proves
+/// that all earlier frames were once durable.
 struct LogFrameHeader: Equatable {
     static let bytes = 32
 
@@ -110,7 +107,7 @@ struct LogFrameHeader: Equatable {
     var sequence: UInt64
     var salt: UInt64
 
-    /// Puts the header for a frame that will stand at `offset` of its segment.
+    /// Encodes the header of a frame that will be written at `offset` in its segment.
     func encode(to buffer: UnsafeMutableRawBufferPointer, segmentOffset offset: Int) {
         buffer.store(bodyChecksum, at: 4, as: UInt32.self)
         buffer.store(UInt32(bodyBytes), at: 8, as: UInt32.self)
@@ -121,8 +118,7 @@ struct LogFrameHeader: Equatable {
         buffer.store(crc, at: 0, as: UInt32.self)
     }
 
-    /// Reads the header at `position` of `bytes`, or nil if it is not one written for that segment
-    /// and place.
+    /// Reads the header at `position` in `bytes`; nil unless it was written for this segment and offset.
     init?(
         _ bytes: UnsafeRawBufferPointer, at position: Int, segmentOffset offset: Int,
         sequence: UInt64
@@ -164,7 +160,7 @@ struct LogFrameHeader: Equatable {
 /// 16 u64 sequence, the number in the file's name
 /// 24 u64 salt of the log
 /// 32 u64 index of the last entry before this segment   40 u64 its term
-/// 48 u64 where the previous segment ends, 0 if there never was one
+/// 48 u64 end offset of the previous segment, 0 if there never was one
 /// 56 u64 size of the file, 0 if the release that wrote it did not record it
 /// ```
 struct LogSegmentHeader: Equatable {
@@ -192,10 +188,10 @@ struct LogSegmentHeader: Equatable {
         buffer.store(crc, at: 12, as: UInt32.self)
     }
 
-    /// What the first bytes of a file say about it.
+    /// The result of parsing the start of a file as a segment header.
     enum Reading: Equatable {
         case header(LogSegmentHeader)
-        /// A header of ours that is whole, but of another version.
+        /// An intact header with an unsupported format version.
         case version(UInt32)
         case none
     }
@@ -231,7 +227,7 @@ func crc32c(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer, from: Int, count: In
 }
 
 extension UnsafeRawBufferPointer {
-    /// A little-endian integer at any alignment.
+    /// Loads a little-endian integer at any alignment.
     @inline(__always)
     func load<T: FixedWidthInteger & BitwiseCopyable>(at offset: Int, as type: T.Type) -> T {
         T(littleEndian: loadUnaligned(fromByteOffset: offset, as: type))
@@ -239,7 +235,7 @@ extension UnsafeRawBufferPointer {
 }
 
 extension UnsafeMutableRawBufferPointer {
-    /// Puts a little-endian integer at any alignment.
+    /// Stores a little-endian integer at any alignment.
     @inline(__always)
     func store<T: FixedWidthInteger & BitwiseCopyable>(_ value: T, at offset: Int, as type: T.Type)
     {

@@ -1,43 +1,41 @@
-// LogLimits.swift: every size bound of the log on disk, with the sums that justify them.
-// Belongs here: numbers. Never here: what happens when one is reached (LogStore+Append.swift).
-// Docs.docc/WAL.md repeats those that are part of the format.
+// LogLimits.swift: the size limits of the on-disk log, and the reasons for them.
+// Belongs here: constants. Never here: what happens when a limit is reached (LogStore+Append.swift).
+// Docs.docc/WAL.md repeats the limits that are part of the format.
 
-/// The bounds of the log, in bytes unless the name says otherwise.
+/// The limits of the log, in bytes unless the name says otherwise.
 ///
-/// Memory: what waits and what is being written, together at most `queueBytesMax` plus one call;
-/// one read buffer; 8 bytes per entry kept. Disk: the entries kept by the caller's choice, one
-/// segment under way, and `sparesMax` prepared.
+/// Memory use: queued and in-flight records (at most `queueBytesMax` plus one append), one read buffer, and 8 bytes per
+/// retained entry. Disk use: the retained entries, the active segment, and `sparesMax` preallocated segments.
 public enum LogLimits {
-    /// The unit a disk writes whole or not at all; part of the format, for frames begin on its
-    /// multiples.
+    /// The unit that a disk writes atomically; part of the format, because frames are aligned to it.
     public static let sectorBytes = 512
     /// The unit in which file systems read and write files; writes end on its multiples.
     static let blockBytes = 4096
-    /// The usual size of a segment: large enough that rolling over (one more fsync) is rare.
+    /// The default segment size, large enough that rollovers (one extra fsync each) are rare.
     public static let segmentBytes = 64 << 20
     /// The smallest segment that is accepted, for tests.
     public static let segmentBytesMin = 8 << 10
-    /// A segment is this many times the largest payload: its head repeats one payload (the intent),
-    /// it must still hold one entry of full size, and the rest covers headers and rounding.
+    /// The ratio of segment size to maximum payload: a segment must hold a copy of the checkpoint intent, one
+    /// maximum-size entry, and headers and padding.
     public static let payloadsPerSegment = 4
-    /// The most that waits in memory before appends are refused: 0.1 s of a disk with 160 MB/s.
+    /// The maximum size of the write queue, above which appends are refused: 0.1 s of writing at 160 MB/s.
     public static let queueBytesMax = 16 << 20
-    /// Left for votes, truncations and intents when entries are refused for want of space.
+    /// Space reserved for votes, truncations and checkpoint intents when entries are refused on a full disk.
     public static let controlReserveBytes = 64 << 10
-    /// A queue that grew beyond this is given back once written.
+    /// A queue buffer that grew beyond this size is freed after it is written.
     static let queueBytesKept = 4 << 20
-    /// One write while a segment is filled with zeroes, and while a tail is searched.
+    /// The I/O size for zero-filling or scanning a segment.
     static let chunkBytes = 1 << 20
-    /// Blocks of a segment that the disk may fail to give back, before it counts as broken: each takes it seconds.
+    /// The maximum number of unreadable blocks per segment before a scan fails; each failed read can take seconds.
     static let unreadableBlocksMax = 16
-    /// One read when entries are read back.
+    /// The I/O size for reading entries.
     static let readBytes = 64 << 10
-    /// The most entries one call reads back.
+    /// The maximum number of entries that one read returns.
     public static let entriesPerReadMax = 4096
-    /// Prepared segments kept beyond the current one; released ones beyond that are deleted.
+    /// The maximum number of preallocated segments; further released segments are deleted instead of recycled.
     static let sparesMax = 2
 
-    /// The largest payload that a segment of the given size takes.
+    /// The maximum payload size for a given segment size.
     public static func payloadBytesMax(segmentBytes: Int) -> Int {
         segmentBytes / payloadsPerSegment
     }

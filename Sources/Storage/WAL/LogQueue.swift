@@ -1,18 +1,17 @@
-// LogQueue.swift: encoded records that wait for the disk, with the tickets they belong to.
+// LogQueue.swift: encoded records that wait to be written, with their tickets.
 // Belongs here: the bytes in memory. Never here: locks (LogStore), files (LogStore+Flush.swift).
-// Invariant: bytes[start...] are whole records; the space of a frame header before them is free.
+// Invariant: bytes[start...] holds whole records, and a frame header may overwrite the bytes just before `start`.
 
-/// Records in the order they were handed over, laid out so that a frame header fits before any of
-/// them.
+/// Records in submission order, laid out so that a frame header fits before the first unwritten record.
 struct LogQueue {
     /// The records, after a gap for the first frame's header.
     private(set) var bytes: [UInt8] = []
-    /// Where the records that are not yet written begin.
+    /// The offset of the first unwritten record.
     private(set) var start = LogFrameHeader.bytes
-    /// One per call, oldest first: where its records end, and what it was charged with.
+    /// One mark per ticket, oldest first: where its records end, and how much it added to `LogStore.queuedBytes`.
     private(set) var marks: [Mark] = []
     private var marksDone = 0
-    /// What follows a frame, ready to be copied: a debug build takes each element of a repetition by itself.
+    /// Prebuilt frame padding, because a debug build appends `repeatElement` one byte at a time.
     private static let zeroes = [UInt8](repeating: 0, count: LogLimits.blockBytes)
 
     struct Mark {
@@ -23,20 +22,19 @@ struct LogQueue {
 
     var isEmpty: Bool { start >= bytes.count }
 
-    /// Adds a record of the call under way.
     mutating func append(_ header: LogRecordHeader, payload: UnsafeRawBufferPointer) {
         if bytes.isEmpty { bytes.append(contentsOf: repeatElement(0, count: LogFrameHeader.bytes)) }
         header.encode(payload: payload, to: &bytes)
     }
 
-    /// Ends the call under way.
+    /// Assigns `ticket` to the records appended since the previous `close`.
     mutating func close(ticket: LogTicket, charge: Int) {
         marks.append(Mark(ticket: ticket, end: bytes.count, charge: charge))
     }
 
-    /// Where a frame that takes at most `capacity` bytes of its segment can end, or nil if nowhere.
+    /// The end offset of the largest frame that fits into `capacity` bytes of a segment; nil if nothing fits.
     ///
-    /// Calls stay whole; only if `splitting`, one too large for the frame is cut between records.
+    /// A ticket's records stay in one frame, unless they are too large for it and `splitting` is set.
     func frameEnd(capacity: Int, splitting: Bool) -> Int? {
         var end = start
         for mark in marks[marksDone...] {
@@ -52,7 +50,7 @@ struct LogQueue {
         return end == start ? nil : end
     }
 
-    /// Notes that everything before `end` is durable; returns the marks that are thereby complete.
+    /// Records that everything before `end` is durable; returns the marks that this completes.
     mutating func advance(to end: Int) -> ArraySlice<Mark> {
         precondition(
             end > start && end <= bytes.count, "\(end) is not in \(start)...\(bytes.count)")
@@ -62,9 +60,9 @@ struct LogQueue {
         return marks[first..<marksDone]
     }
 
-    /// Gives access to the waiting bytes together with the gap before them.
+    /// Calls `body` with the unwritten bytes up to `end`, preceded by space for the frame header.
     ///
-    /// - Parameter padding: how many zeroes follow the frame, where nothing else waits behind it; less than a block.
+    /// - Parameter padding: the number of zeros to append (less than a block); ignored if more records follow `end`.
     mutating func withFrame<R, E: Error>(
         end: Int, padding: Int = 0, _ body: (UnsafeMutableRawBufferPointer) throws(E) -> R
     ) throws(E) -> R {
@@ -79,7 +77,7 @@ struct LogQueue {
         }
     }
 
-    /// Forgets what is written, keeping the memory for the next round within bounds.
+    /// Empties a fully written queue, keeping its buffer for reuse unless it is oversized.
     mutating func clear() {
         precondition(isEmpty, "\(bytes.count - start) bytes are not written")
         bytes.removeAll(keepingCapacity: bytes.capacity <= LogLimits.queueBytesKept)

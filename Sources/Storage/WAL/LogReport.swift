@@ -1,12 +1,12 @@
-// LogReport.swift: what became of the work that a log was given.
-// Belongs here: the kinds. Never here: the work (LogStore), the threads that do it (LogWriter.swift).
+// LogReport.swift: the results of the writes submitted to a log.
+// Belongs here: the kinds of result. Never here: the writing (LogStore), its threads (LogWriter.swift).
 
-/// What whoever writes a log tells its owner.
+/// A report from a log's writer to the log's owner.
 package enum LogReport: Equatable, Sendable {
     /// Everything up to this ticket is durable.
     case saved(through: LogTicket)
-    /// There is no space, or no file descriptor; nothing is lost, and `LogStore.retry` makes it try again.
+    /// Disk space or file descriptors ran out; nothing is lost, and `LogStore.retry` triggers another attempt.
     case full(DiskError)
-    /// The log is shut, and this is the last report.
+    /// The log has failed permanently; no further reports follow.
     case failed(StorageError)
 }

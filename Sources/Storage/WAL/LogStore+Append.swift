@@ -1,16 +1,16 @@
-// LogStore+Append.swift: the caller's side: work is encoded into memory and gets a ticket.
-// Belongs here: order, admission, encoding. Never here: disk calls; nothing in this file waits.
-// Source: Architecture.md, "The write path", 6 to 8: our own vote counts when our own sync is done.
+// LogStore+Append.swift: encodes appends into the in-memory queue and returns a ticket for each.
+// Belongs here: ordering, admission, encoding. Never here: disk I/O; nothing in this file blocks on the disk.
+// Source: Architecture.md, "The write path", 6 to 8: a member counts toward the quorum only after its own sync.
 
 extension LogStore {
-    /// Queues entries, then a hard state, to be saved together; returns at once.
+    /// Queues entries and then a hard state to be saved together, without blocking.
     ///
-    /// Either all of it survives a crash or none, unless it is larger than half a segment. Entries
-    /// must follow on the last one handed over, and the commit index may not be past them.
+    /// The save is atomic across a crash unless it is larger than half a segment. The entries must directly follow the
+    /// last queued entry, and the commit index must not exceed the last entry.
     ///
-    /// - Throws: `.queueFull` if too much waits already; `.disk(.full)` if there is no space for the
-    ///   entries, with nothing changed, so the caller may try again later; the latched error after
-    ///   a failure. A hard state alone is taken on a full disk too, and waits.
+    /// - Throws: `.queueFull` if the queue is full; `.disk(.full)` if there is no space for the entries (nothing has
+    ///   changed, so the caller may retry); the latched error after a failure. A hard state without entries is accepted
+    ///   even on a full disk, and stays queued.
     public func append(
         _ entries: [LogEntry], hardState: LogHardState? = nil
     ) throws(StorageError) -> LogTicket {
@@ -43,11 +43,11 @@ extension LogStore {
         return enqueue(charge: charge)
     }
 
-    /// Queues the removal of all entries after `index`, to be followed by those that replace them.
+    /// Queues the removal of all entries after `index`, so that the caller can append replacements.
     ///
     /// - Parameter term: the term of the entry at `index`, which stays.
-    /// - Precondition: `index` is in the log, or is the place before its first entry.
-    /// - Throws: as `append` of a hard state.
+    /// - Precondition: `index` is in the log, or is `firstIndex - 1`.
+    /// - Throws: the same errors as appending a hard state alone.
     public func truncate(after index: UInt64, term: UInt64) throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { unlockAndSignal() }
@@ -64,9 +64,9 @@ extension LogStore {
         return enqueue(charge: charge)
     }
 
-    /// Queues the removal of all entries; the log goes on after `index`, which a snapshot holds.
+    /// Queues the removal of all entries; the log continues after `index`, the last index of a snapshot.
     ///
-    /// - Throws: as `append` of a hard state.
+    /// - Throws: the same errors as appending a hard state alone.
     public func reset(to index: UInt64, term: UInt64) throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { unlockAndSignal() }
@@ -82,10 +82,9 @@ extension LogStore {
 
     /// Queues a checkpoint intent, which replaces the one before it.
     ///
-    /// The page store may begin to write pages once the ticket is saved. The newest intent is kept
-    /// whatever is released.
+    /// The page store may start writing pages once the ticket is saved. The newest intent survives any `release`.
     ///
-    /// - Throws: as `append` of entries.
+    /// - Throws: the same errors as appending entries.
     public func append(checkpointIntent payload: [UInt8]) throws(StorageError) -> LogTicket {
         let size = payload.count
         precondition(size <= payloadBytesMax, "payload of \(size), at most \(payloadBytesMax)")
@@ -97,16 +96,15 @@ extension LogStore {
         return enqueue(charge: charge)
     }
 
-    /// Whether a call with so many bytes of records may be queued, and what it is charged with.
+    /// Checks that `bytes` of records may be queued, and returns the amount to add to `queuedBytes`.
     ///
-    /// The sum: the whole queue must fit either into what is left of the current segment or into
-    /// the prepared one, each call counted as a frame of its own. Then whatever the writer groups
-    /// together fits as well. If neither holds the call is still taken while a segment is being
-    /// prepared, and refused once that has found the disk full. A refused write changes nothing of
-    /// that: what the caller had begun before it heard of it waits with the rest.
+    /// Appends are refused for lack of space only after a preallocation or a write has found the disk full. The whole
+    /// queue must then fit into either the rest of the active segment or a spare. Each append counts as a separate
+    /// frame, so any grouping by the writer fits too. The rule is the same after a failed write, so that work the
+    /// caller started before learning of the failure is queued with the rest.
     ///
-    /// - Parameter reserve: bytes that have to be left behind it on a full disk. Nil for what the
-    ///   caller cannot do without, which is never refused for want of space.
+    /// - Parameter reserve: bytes that must remain free afterward on a full disk; nil for essential records, which are
+    ///   never refused for lack of space.
     private func admit(_ bytes: Int, reserving reserve: Int?) throws(StorageError) -> Int {
         if let failure { throw failure }
         let charge = Self.frameBytes(bytes)
@@ -128,7 +126,7 @@ extension LogStore {
         return lastTicket
     }
 
-    /// Gives `monitor` back and wakes the writer, in this order, lest it wake only to wait for it.
+    /// Unlocks `monitor` before waking the writer, so that the writer does not immediately block on the lock.
     private func unlockAndSignal() {
         monitor.unlock()
         workArrived.signal()

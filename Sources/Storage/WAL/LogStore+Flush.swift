@@ -1,15 +1,15 @@
-// LogStore+Flush.swift: the disk's side: what is queued becomes frames, each one write, one sync.
-// Belongs here: grouping, writing, rolling over. Never here: preparing segments (+Housekeeping).
-// Invariant: a frame is begun only after the one before it was synced; see LogFrameHeader.
+// LogStore+Flush.swift: writes queued records to disk as frames, with one write and one sync per frame.
+// Belongs here: group commit and segment rollover. Never here: preallocation (LogStore+Housekeeping.swift).
+// Invariant: a frame is written only after the previous frame was synced; see LogFrameHeader.
 
 extension LogStore {
-    /// Saves everything that was queued when it was called.
+    /// Saves everything that was queued before this call.
     ///
-    /// One party at a time; `LogWriter` does this on its thread, a simulator may do it directly.
+    /// Calls must not overlap. `LogWriter` calls this on its thread; a simulator may call it directly.
     ///
-    /// - Returns: the newest ticket saved if this call completed any, else nil.
-    /// - Throws: an error that `isTransient` if there was no space: the work stays queued, and the
-    ///   next call tries again. Any other error is final, see `LogStore`.
+    /// - Returns: the newest saved ticket, or nil if this call completed none.
+    /// - Throws: an `isTransient` error if the disk is full: the records stay queued, and the next call retries. Any
+    ///   other error is permanent; see `LogStore`.
     public func flush() throws(StorageError) -> LogTicket? {
         precondition(!isFlushing, "two writers")
         isFlushing = true
@@ -22,7 +22,7 @@ extension LogStore {
                 if case .disk(.full) = error, try releaseSpare(needsSpare: !fitsCurrent) {
                     continue
                 }
-                // Tell of the progress first; the next call meets the same obstacle.
+                // Report any progress first; the next call will hit the same error.
                 let saved = savedThrough
                 guard error.isTransient, saved > before else { throw error }
                 return saved
@@ -33,10 +33,10 @@ extension LogStore {
         return saved > before ? saved : nil
     }
 
-    /// Ends a run in good order: saves what is queued, then a frame that says nothing new.
+    /// Prepares for a clean shutdown: flushes the queue, then writes one more frame that repeats the hard state.
     ///
-    /// That frame proves the ones before it: should the last entries go bad on the medium while
-    /// the member is stopped, they are not taken for an interrupted write.
+    /// The extra frame proves that the earlier frames were durable. If the last entries become corrupt while the member
+    /// is stopped, recovery then does not mistake them for a torn write.
     ///
     /// - Throws: as `flush`.
     public func seal() throws(StorageError) {
@@ -51,7 +51,7 @@ extension LogStore {
         return savedHardState
     }
 
-    /// Swaps the queues if the last round was finished; returns the newest ticket saved so far.
+    /// Swaps `pending` and `outgoing` if `outgoing` is fully written; returns the newest saved ticket.
     private func takeQueued() throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { monitor.unlock() }
@@ -90,16 +90,15 @@ extension LogStore {
         }
     }
 
-    /// Zeroes that fill the last block a frame touches.
+    /// The number of zeros that pad a frame to the end of its last file system block.
     ///
-    /// The file system would have to read the rest of a block that is written in part only, before
-    /// the write. Nothing that counts lies behind the last frame.
+    /// A partial block write would force a read-modify-write. No valid data follows the last frame.
     private static func paddingBytes(after end: Int, size: Int) -> Int {
         let block = LogLimits.blockBytes
         return min((end + block - 1) / block * block, size) - end
     }
 
-    /// Finds room for the next frame, rolling over if the current segment has none.
+    /// Chooses the extent and segment of the next frame, rolling over if the active segment is full.
     private func planFrame() throws(StorageError) -> (end: Int, segment: LogSegment) {
         if let segment = current(),
             let end = outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false)
@@ -114,7 +113,7 @@ extension LogStore {
         return (end, segment)
     }
 
-    /// Whether the next frame goes into the segment being written, and needs no other.
+    /// Whether the next frame fits into the active segment without a rollover.
     private var fitsCurrent: Bool {
         guard let segment = current() else { return false }
         return outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false) != nil
@@ -126,7 +125,7 @@ extension LogStore {
         return segments.last
     }
 
-    /// Fills in the CRCs of the records and puts the header before them.
+    /// Fills in the records' CRCs and the frame header.
     private static func seal(
         _ frame: UnsafeMutableRawBufferPointer, in segment: LogSegment, salt: UInt64
     ) {
@@ -175,7 +174,7 @@ extension LogStore {
         if queuedTruncations == 0 { truncationFloor = .max }
     }
 
-    /// Begins the next segment, with everything at its head that must outlive the ones before it.
+    /// Starts the next segment, whose first frame repeats the hard state and the checkpoint intent.
     private func rollOver() throws(StorageError) -> LogSegment {
         var segment = try takeSpare()
         monitor.lock()
@@ -205,7 +204,8 @@ extension LogStore {
         return segment
     }
 
-    /// The first frame of a segment, to be written at its end: what must outlive the segments before it.
+    /// Builds a segment's first frame, to be written at `segment.end`; it repeats the hard state and the checkpoint
+    /// intent so that older segments can be released.
     static func headFrame(
         of segment: LogSegment, salt: UInt64, hardState: LogHardState, intent: [UInt8]?
     ) -> [UInt8] {
@@ -214,14 +214,14 @@ extension LogStore {
         return head.bytes
     }
 
-    /// The segment to begin next, prepared here and now if housekeeping did not get to it.
+    /// Returns the next spare segment, preallocating one synchronously if none is ready.
     ///
-    /// It stays first among the spares until it is begun, so that a full disk changes nothing.
+    /// The segment stays in `spares` until the rollover succeeds, so that a full disk leaves the state unchanged.
     private func takeSpare() throws(StorageError) -> LogSegment {
         if let spare = firstSpare() { return spare }
         housekeeping.lock()
         defer { housekeeping.unlock() }
-        // The housekeeper may have finished one while this waited for it.
+        // The housekeeper may have finished a spare while this thread waited for the lock.
         if let spare = firstSpare() { return spare }
         return try prepareSpare()
     }
@@ -232,8 +232,7 @@ extension LogStore {
         return spares.first
     }
 
-    /// Runs a write, after which a full disk may be tried again: what it left lies where the next
-    /// frame goes.
+    /// Runs a write; a disk-full error is retryable, because the next frame overwrites any partial data.
     private func runWrite(_ body: () throws(DiskError) -> Void) throws(StorageError) {
         do throws(DiskError) {
             try body()
@@ -246,7 +245,7 @@ extension LogStore {
         }
     }
 
-    /// Runs a sync, any failure of which is final: nobody knows what is on the disk after it.
+    /// Syncs a file; any failure is permanent, because the file's contents on disk are then unknown.
     private func runSync(_ file: any DiskFile) throws(StorageError) {
         #if SIMULATION
             if StorageBug.logNotSynced.isPlanted { return }
@@ -260,7 +259,7 @@ extension LogStore {
 }
 
 extension LogQueue {
-    /// The head of a segment as a queue of its own.
+    /// A queue that holds the records of a segment's first frame.
     static func head(hardState: LogHardState, intent: [UInt8]?) -> LogQueue {
         var queue = LogQueue()
         let state = LogRecordHeader(
@@ -277,7 +276,6 @@ extension LogQueue {
 }
 
 extension LogHardState {
-    /// Reads a hard state back from its record.
     init(_ record: LogRecordHeader, _ payload: UnsafeRawBufferPointer) {
         precondition(payload.count == Self.payloadBytes, "hard state of \(payload.count) bytes")
         self.init(

@@ -1,14 +1,13 @@
-// LogStore+Housekeeping.swift: segments prepared ahead of the log and given back behind it.
+// LogStore+Housekeeping.swift: preallocates new segments and reclaims released ones.
 // Belongs here: creating, recycling, removing files. Never here: frames (LogStore+Flush.swift).
-// Invariant: names come and go one at a time, oldest first, each made durable: never a gap.
+// Invariant: files are added and removed durably, one at a time, oldest first, so sequence numbers have no gaps.
 
 extension LogStore {
-    /// Gives back every segment that holds only entries up to `index`.
+    /// Releases every segment that holds only entries up to `index`.
     ///
-    /// Returns at once; the files go when the housekeeper comes by. Hard state and newest intent
-    /// stay.
+    /// Does not block; the housekeeper reclaims the files later. The hard state and the newest intent are kept.
     ///
-    /// - Precondition: `index` is not past the last entry handed over.
+    /// - Precondition: `index` is at most `lastIndex`.
     public func release(through index: UInt64) {
         monitor.lock()
         defer { monitor.unlock() }
@@ -26,10 +25,10 @@ extension LogStore {
         requestHousekeeping()
     }
 
-    /// Gives up all entries up to `index`, of which some cannot be read: none of them will be again.
+    /// Discards all entries up to `index` after some of them proved unreadable.
     ///
-    /// Their segments go as by `release`, but the rest of one that has later entries too counts no more.
-    /// - Precondition: as for `release`; a checkpoint has these entries.
+    /// Unlike `release`, this also drops those entries from a segment that is kept for its later entries.
+    /// - Precondition: `index` is at most `lastIndex`, and a checkpoint covers these entries.
     public func forget(through index: UInt64) {
         markCorrupt(through: index)
         release(through: index)
@@ -38,7 +37,7 @@ extension LogStore {
         table.drop(through: min(index, table.last))
     }
 
-    /// Notes that none of the segments with these entries is to be used again: which one is bad is not known.
+    /// Excludes all segments with entries up to `index` from recycling, because it is unknown which one is corrupt.
     private func markCorrupt(through index: UInt64) {
         monitor.lock()
         defer { monitor.unlock() }
@@ -47,15 +46,13 @@ extension LogStore {
         }
     }
 
-    /// The index to release through so that at least `keepingBytes` of the entries before `index`
-    /// stay readable, for members that lag.
+    /// The highest index that can be released while keeping `keepingBytes` of log up to `index` for lagging members.
     ///
-    /// Only whole segments are given back, so that up to one segment more stays: with the usual
-    /// 64 MiB a bound of 256 MiB keeps between 256 and 320 MiB.
+    /// Only whole segments are released, so with 64 MiB segments a limit of 256 MiB keeps 256 to 320 MiB.
     /// - Parameters:
-    ///   - index: what may go as far as the caller is concerned, such as the checkpoint's index.
-    ///   - keepingBytes: bytes of log, records and frames together.
-    /// - Returns: at most `index`; the place before the first entry if all of them have to stay.
+    ///   - index: the last entry that the caller no longer needs, such as the checkpoint's index.
+    ///   - keepingBytes: bytes of log, including record and frame headers.
+    /// - Returns: at most `index`; `firstIndex - 1` if all entries must be kept.
     public func releasableIndex(upTo index: UInt64, keepingBytes: Int) -> UInt64 {
         monitor.lock()
         defer { monitor.unlock() }
@@ -68,7 +65,7 @@ extension LogStore {
         let end = position(of: last + 1, starts)
         var low = table.base
         var high = last
-        // The greatest index behind which there is enough.
+        // Binary search for the highest index that leaves at least `keepingBytes`.
         while low < high {
             let middle = high - (high - low) / 2
             if end - position(of: middle + 1, starts) >= keepingBytes {
@@ -80,7 +77,7 @@ extension LogStore {
         return low
     }
 
-    /// How many bytes of log the entries after `index` take, with all that was saved between them.
+    /// The size of the log after entry `index`, including headers and records other than entries.
     public func bytes(after index: UInt64) -> Int {
         monitor.lock()
         defer { monitor.unlock() }
@@ -88,26 +85,25 @@ extension LogStore {
         return starts[starts.count - 1] - position(of: max(index, table.base) + 1, starts)
     }
 
-    /// How many bytes of log are before each segment in use; `monitor` is held.
+    /// The byte position in the log at which each segment starts, followed by the end position; `monitor` is held.
     private func segmentStarts() -> [Int] {
         var starts = [0]
         for segment in segments { starts.append(starts[starts.count - 1] + segment.end) }
         return starts
     }
 
-    /// How far into the log an entry is, or the end if it is past the last one; `monitor` is held.
+    /// The byte position of an entry in the log, or the end position if it is past the last entry; `monitor` is held.
     private func position(of index: UInt64, _ starts: [Int]) -> Int {
         guard let location = table.location(of: index) else { return starts[starts.count - 1] }
         return starts[Int(location.sequence - segments[0].sequence)] + location.offset
     }
 
-    /// Does all housekeeping that is due: gives back released segments, prepares the next one.
+    /// Reclaims released segments and preallocates the next segment.
     ///
-    /// One party at a time; `LogWriter` does this on a thread of its own, a simulator may do it
-    /// directly.
+    /// Calls must not overlap. `LogWriter` calls this on a separate thread; a simulator may call it directly.
     ///
-    /// - Throws: an error that `isTransient` if no segment could be prepared, for want of space or of
-    ///   a file descriptor: the next call tries again. Any other is final, see `LogStore`.
+    /// - Throws: an `isTransient` error if disk space or file descriptors ran out: the next call retries. Any other
+    ///   error is permanent; see `LogStore`.
     public func housekeep() throws(StorageError) {
         housekeeping.lock()
         defer { housekeeping.unlock() }
@@ -117,17 +113,13 @@ extension LogStore {
         _ = try prepareSpare(leaving: options.freeBytesKept)
     }
 
-    /// Whether the disk has room for so many more segments beside `bytes` of others.
-    ///
-    /// Any thread.
+    /// Whether the disk has space for `count` more segments plus `bytes`; callable from any thread.
     public func hasSpace(forSegments count: Int, reserving bytes: UInt64) throws(StorageError) -> Bool {
         let free = try onDisk { () throws(DiskError) in try disk.freeBytes(directory) }
         return free >= bytes + UInt64(count * options.segmentBytes)
     }
 
-    /// Says that there may be space again: writer and housekeeper try once more.
-    ///
-    /// To be called now and then while `space.isFull`.
+    /// Makes the writer and the housekeeper retry; call it periodically while `space.isFull`.
     public func retry() {
         monitor.lock()
         defer { monitor.unlock() }
@@ -152,13 +144,12 @@ extension LogStore {
     private func wantsSpare() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        // With one prepared, an attempt that failed before is made up for.
+        // An existing spare makes an earlier preallocation failure irrelevant.
         if !spares.isEmpty { prepareFull = false }
         return spares.isEmpty
     }
 
-    /// Turns a released segment into a prepared one, or removes it if it is bad or one too many; `housekeeping` is
-    /// held.
+    /// Recycles a released segment as a spare, or deletes it if it is corrupt or surplus; `housekeeping` is held.
     private func reclaim(_ segment: LogSegment) throws(StorageError) {
         let (sequence, hasSpace) = nextSequence()
         let old = path(segment.sequence)
@@ -177,12 +168,11 @@ extension LogStore {
         retired.removeFirst()
     }
 
-    /// Writes a segment full of zeroes under another name, then gives it the next one;
-    /// `housekeeping` is held.
+    /// Zero-fills a temporary file and renames it to the next segment's name; `housekeeping` is held.
     ///
-    /// Zeroes and not merely a reservation: a sync into space once written costs a third less, and
-    /// such space cannot run out. Where no sync counts, in memory above all, it is a reservation.
-    /// - Parameter kept: bytes that have to stay free on the disk.
+    /// Syncing into space that was already written is a third cheaper than into merely reserved space, and cannot run
+    /// out of space. Where syncs are irrelevant, as on an in-memory file system, the space is only reserved.
+    /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"
         do throws(DiskError) {
@@ -196,11 +186,11 @@ extension LogStore {
         throw recordPrepareFailure(.full(path: directory))
     }
 
-    /// Makes room if a write into prepared space found none, as it may where files are copied on write: the segment
-    /// that was prepared last goes.
+    /// Deletes the newest spare after a write into preallocated space found the disk full, as can happen on a
+    /// copy-on-write file system.
     ///
-    /// - Parameter needsSpare: whether the next frame does not fit into the present segment.
-    /// - Returns: whether there may be room now.
+    /// - Parameter needsSpare: whether one spare must be kept, because the next frame needs a rollover.
+    /// - Returns: whether a spare was deleted.
     func releaseSpare(needsSpare: Bool) throws(StorageError) -> Bool {
         housekeeping.lock()
         defer { housekeeping.unlock() }
@@ -212,7 +202,7 @@ extension LogStore {
         return true
     }
 
-    /// The number of the segment prepared last; its file is closed, for an open one keeps its space.
+    /// Drops the newest spare and returns its sequence number; this closes the file so that deleting it frees space.
     private func takeLastSpare(keeping count: Int) -> UInt64? {
         monitor.lock()
         defer { monitor.unlock() }
@@ -221,7 +211,7 @@ extension LogStore {
         return spares.removeLast().sequence
     }
 
-    /// Notes that a segment could not be prepared or given back for want of space, or of a descriptor: `retry` is due.
+    /// Records that housekeeping ran out of disk space or file descriptors, so that the owner calls `retry`.
     private func recordPrepareFailure(_ error: DiskError) -> StorageError {
         monitor.lock()
         defer { monitor.unlock() }
@@ -229,15 +219,14 @@ extension LogStore {
         return .disk(error)
     }
 
-    /// Makes a file the prepared segment of the given number; nil if the directory has no space for
-    /// its name.
+    /// Renames a file to become the spare `sequence`; nil if the directory has no space or the file is gone.
     private func install(_ old: String, as sequence: UInt64) throws(StorageError) -> LogSegment? {
         let new = path(sequence)
         do throws(DiskError) {
             try disk.rename(old, to: new)
         } catch {
             switch error {
-            // It has been renamed or removed by an attempt that then found no descriptor.
+            // `.notFound`: an earlier attempt renamed or removed the file, then ran out of descriptors.
             case .full, .notFound: return nil
             default: throw latch(error)
             }
@@ -257,7 +246,7 @@ extension LogStore {
     }
 
     private func fillScratch(_ scratch: String, leaving kept: UInt64) throws(DiskError) {
-        // Asked first, so that a full disk is not filled to its last byte and then emptied again.
+        // Check first, so that a doomed attempt does not briefly fill the disk completely.
         guard try disk.freeBytes(directory) >= UInt64(options.segmentBytes) + kept else {
             throw .full(path: directory)
         }
@@ -287,8 +276,8 @@ extension LogStore {
         return (last + 1, spares.count < LogLimits.sparesMax)
     }
 
-    /// Runs disk calls any failure of which shuts the log, but for want of a descriptor: the call
-    /// that found none did nothing, and housekeeping that is done again mends what is half done.
+    /// Runs disk calls and fails the log permanently on any error except a lack of file descriptors; such a call had no
+    /// effect, and the next housekeeping pass completes the work.
     private func latchingFailure<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
         do throws(DiskError) {
             return try body()

@@ -1,4 +1,4 @@
-// LogStore+LastSegment.swift: an empty file whose name says which segment the log has reached.
+// LogStore+LastSegment.swift: an empty marker file whose name records the newest segment in use.
 // Belongs here: writing that name, and checking it. Never here: segments themselves (LogStore+Housekeeping.swift).
 // Nothing in a segment says that another one follows, so without this file the loss of the newest segments, as by an
 // interrupted copy, would look like a shorter log. The name is a lower bound: it changes only after the segment's head
@@ -7,13 +7,13 @@
 extension LogStore {
     private static let lastSegmentPrefix = "0-last-segment-"
 
-    /// The number in the name of such a file; nil for any other name.
+    /// The sequence number in a marker file's name; nil for any other name.
     static func lastSegment(ofName name: String) -> UInt64? {
         guard name.hasPrefix(lastSegmentPrefix) else { return nil }
         return UInt64(name.dropFirst(lastSegmentPrefix.count), radix: 16)
     }
 
-    /// Refuses a log that ends before the segment which it is known to have reached.
+    /// Throws if the newest segment found is older than the marker file says.
     static func checkLastSegment(
         _ found: UInt64?, among names: [String], in directory: String
     ) throws(StorageError) {
@@ -24,12 +24,12 @@ extension LogStore {
             reason: "segment \(String(reached, radix: 16)) was in use, and is missing")
     }
 
-    /// Brings the name up to date; `housekeeping` is held.
+    /// Creates or renames the marker file to match the active segment; `housekeeping` is held.
     func recordLastSegment() throws(StorageError) {
         monitor.lock()
         let sequence = segments.last?.sequence ?? 0
         monitor.unlock()
-        // A log without its first segment is recognised by other means.
+        // The first segment needs no marker: its loss is detected by other checks.
         guard options.recordsLastSegment, sequence > 1 else { return }
         let name = Self.lastSegmentPrefix + String(sequence, radix: 16)
         do throws(DiskError) {
@@ -42,7 +42,7 @@ extension LogStore {
             }
             try disk.syncDirectory(directory)
         } catch {
-            // Without space the older name stays, and is still a lower bound.
+            // On a full disk the old name stays, and is still a valid lower bound.
             guard error.isTransient else { throw latch(error) }
         }
     }

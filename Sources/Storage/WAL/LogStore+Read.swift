@@ -1,16 +1,14 @@
-// LogStore+Read.swift: reading entries back, for redo at start and for followers that lag.
-// Belongs here: place to bytes to entry, with every check. Never here: caching, which is Raft's.
+// LogStore+Read.swift: reads entries from disk, for replay at startup and for lagging followers.
+// Belongs here: locating, verifying and decoding entries. Never here: caching, which Raft does.
 
 extension LogStore {
-    /// Reads durable entries from `first` to at most `last`, about `maxBytes` of payload, at least
-    /// one.
+    /// Reads durable entries from `first` to at most `last`, stopping after about `maxBytes` of payload.
     ///
-    /// Fewer may come back than asked; the caller goes on from there. From any thread.
+    /// Returns at least one entry, but possibly fewer than requested. Callable from any thread.
     ///
-    /// - Returns: nil if `first` is not, or no longer, among the durable entries. It was released,
-    ///   and will not come back, if it is below `firstIndex` after this call; otherwise it is not
-    ///   there yet.
-    /// - Throws: `.corrupt` if an entry is not what was written.
+    /// - Returns: nil if `first` is not a durable entry. If `first` is below `firstIndex` after this call, the entry
+    ///   was released; otherwise it has not been saved yet.
+    /// - Throws: `.corrupt` if an entry fails verification.
     public func entries(
         from first: UInt64, through last: UInt64, maxBytes: Int
     ) throws(StorageError) -> [LogEntry]? {
@@ -22,7 +20,7 @@ extension LogStore {
             let index = first + UInt64(position)
             let file = files[Int(location.sequence - locations[0].sequence)]
             guard let entry = try window.entry(index, location, file) else {
-                // Its segment may have been given back and written over since the look-up.
+                // The segment may have been released and overwritten since the lookup.
                 guard isReadable(index) else { return entries.isEmpty ? nil : entries }
                 throw .corrupt(
                     file: path(location.sequence), offset: UInt64(location.offset),
@@ -35,14 +33,14 @@ extension LogStore {
         return entries
     }
 
-    /// The term of a durable entry, or of the place before the first; nil elsewhere.
+    /// The term of a durable entry or of `firstIndex - 1`; nil for any other index.
     public func term(of index: UInt64) -> UInt64? {
         monitor.lock()
         defer { monitor.unlock() }
         return index <= readableLast ? table.term(of: index) : nil
     }
 
-    /// The last entry that is durable and not void by anything still queued; `monitor` is held.
+    /// The last durable entry that no queued truncation or reset discards; `monitor` is held.
     private var readableLast: UInt64 { min(table.last, truncationFloor) }
 
     private func isReadable(_ index: UInt64) -> Bool {
@@ -51,7 +49,7 @@ extension LogStore {
         return index > table.base && index <= readableLast
     }
 
-    /// The places of a run of entries, and the files from the first one's segment on.
+    /// The locations of a range of entries, and the segment files starting with that of the first entry.
     private func locations(
         from first: UInt64, through last: UInt64
     ) throws(StorageError) -> (locations: [LogLocation], files: [any DiskFile])? {
@@ -71,13 +69,13 @@ extension LogStore {
     }
 }
 
-/// The bytes around the entries being read, so that neighbours cost one read together.
+/// A read-ahead buffer, so that adjacent entries share one disk read.
 private struct ReadWindow {
     private var bytes: [UInt8] = []
     private var start = 0
     private var sequence: UInt64?
 
-    /// Reads one entry, or nil if the bytes at its place are not that entry.
+    /// Reads one entry; nil if `location` does not hold an intact entry with this index.
     mutating func entry(
         _ index: UInt64, _ location: LogLocation, _ file: any DiskFile
     ) throws(StorageError) -> LogEntry? {
@@ -113,7 +111,7 @@ private struct ReadWindow {
             try file.read(into: &bytes, at: UInt64(location.offset))
         } catch {
             guard error.isMediaError else { throw .disk(error) }
-            // It may be only what lies behind that the medium does not give back.
+            // The bad block may be in the read-ahead part, so retry with only the bytes needed.
             bytes = [UInt8](repeating: 0, count: count)
             try onDisk { () throws(DiskError) in
                 try file.read(into: &bytes, at: UInt64(location.offset))

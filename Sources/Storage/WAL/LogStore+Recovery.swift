@@ -1,8 +1,8 @@
-// LogStore+Recovery.swift: opening a log: what is kept, what is cut, what is refused.
-// Belongs here: order and verdicts of recovery. Never here: parsing (SegmentScan.swift).
-// Rule: only a frame that no later frame follows may be bad, for nothing in it was acknowledged.
+// LogStore+Recovery.swift: opens a log, truncating a torn tail and rejecting corruption.
+// Belongs here: the steps and decisions of recovery. Never here: parsing (SegmentScan.swift).
+// Rule: only the last frame may be invalid, because nothing in a torn write was acknowledged.
 
-/// What recovery found, before it becomes a store.
+/// The state that recovery accumulates to initialize a `LogStore`.
 struct RecoveredState {
     var table = LogTable(base: 0, baseTerm: 0)
     var hardState = LogHardState()
@@ -11,26 +11,25 @@ struct RecoveredState {
     var spares: [LogSegment] = []
     var salt: UInt64?
     var tornTail: TornTail?
-    /// Segments before the others that are not needed, one of which is bad, and why.
+    /// Old segments that were discarded because one of them is corrupt and a checkpoint covers them all.
     var retired: [LogSegment] = []
     var corruption: StorageError?
 }
 
 extension LogStore {
-    /// Opens the log in `directory`, creating it if there is none, and says what it holds.
+    /// Opens or creates the log in `directory`, and reports its contents.
     ///
-    /// The caller holds the lock of the data directory. When this returns, all that was found is
-    /// durable.
+    /// The caller must hold the data directory's lock. On return, everything that was recovered is durable.
     ///
-    /// - Parameter checkpointed: the index up to which the caller has no need of entries, as the database
-    ///   has them: a bad segment without later ones is given up, with all before it.
-    /// - Throws: `.corrupt` if other bytes are bad that no crash explains; nothing is changed then.
+    /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment with no later
+    ///   entries is discarded, along with all earlier segments.
+    /// - Throws: `.corrupt` for any other corruption that a crash cannot explain; the log is then left unchanged.
     public static func open(
         disk: any Disk, directory: String, options: LogOptions, checkpointed: UInt64 = 0
     ) throws(StorageError) -> (store: LogStore, recovered: RecoveredLog) {
         try onDisk { () throws(DiskError) in
             try disk.createDirectory(directory)
-            // Even if it existed: whoever made it may have died before this.
+            // Sync even if the directory existed: the process that created it may have crashed before syncing.
             try disk.syncDirectory(parent(of: directory))
         }
         var found = RecoveredState()
@@ -81,7 +80,7 @@ extension LogStore {
                 try recover(scan, next: next, &found)
             } catch {
                 if case .incompatible = error { throw error }
-                // Votes and the newest intent are at the head of the next one too.
+                // Discarding is safe: the next segment's first frame repeats the hard state and the newest intent.
                 guard let next, next.baseIndex <= checkpointed else { throw error }
                 let corrupt = LogSegment(
                     sequence: scan.sequence, file: scan.file, size: scan.size, isCorrupt: true)
@@ -92,7 +91,7 @@ extension LogStore {
         try keepSpares(disk, directory, options, unused, after: used.last?.sequence, &found)
     }
 
-    /// Opens every segment file, in the order of their numbers.
+    /// Opens every segment file, in sequence order.
     private static func openSegments(
         _ disk: any Disk, _ directory: String, _ names: [String]
     ) throws(StorageError) -> [SegmentScan] {
@@ -106,7 +105,7 @@ extension LogStore {
         return scans
     }
 
-    /// Between the first and the last segment in use none is missing, and none has lost its header.
+    /// Checks that the segments in use are consecutive, have headers, and belong to the same log.
     private static func checkOrder(_ used: ArraySlice<SegmentScan>) throws(StorageError) {
         var previous: SegmentScan?
         for scan in used {
@@ -127,7 +126,7 @@ extension LogStore {
         }
     }
 
-    /// Refuses a segment that was truncated: it had its full size before it got its name, so no crash explains that.
+    /// Rejects a truncated segment; a crash cannot cause one, because files get their full size before their name.
     private static func checkSize(_ scan: SegmentScan, _ options: LogOptions) throws(StorageError) {
         let recorded = scan.header?.fileBytes ?? 0
         let expected = recorded > 0 ? recorded : UInt64(options.segmentBytes)
@@ -137,9 +136,8 @@ extension LogStore {
             reason: "the segment is truncated: it was created with \(expected) bytes")
     }
 
-    /// Refuses prepared segments that hide the loss of one that was in use.
-    ///
-    /// Segments are numbered without gaps, from 1 in a new log, and a file too short for a header may have had one.
+    /// Rejects spares that may hide the loss of a used segment: a gap in the sequence numbers (which start at 1), or a
+    /// file truncated to less than a header.
     private static func checkPrepared(
         _ unused: [SegmentScan], after last: UInt64?
     ) throws(StorageError) {
@@ -151,7 +149,7 @@ extension LogStore {
         throw .corrupt(file: first.path, offset: 0, reason: "the segment before it is missing")
     }
 
-    /// Takes in one segment; `next` is the header of the one after it.
+    /// Replays one segment into `found`; `next` is the following segment's header, or nil for the last segment.
     private static func recover(
         _ scan: SegmentScan, next: LogSegmentHeader?, _ found: inout RecoveredState
     ) throws(StorageError) {
@@ -189,9 +187,9 @@ extension LogStore {
         found.segments.append(segment)
     }
 
-    /// Writes the head of a segment that was lost with the power.
+    /// Rewrites a segment's first frame after it was lost in a power failure.
     ///
-    /// The log goes on behind it, and what it repeats is nowhere else once the segments before are given back.
+    /// Once the earlier segments are released, that frame may hold the only copy of the hard state and the intent.
     private static func rewriteHead(
         _ segment: inout LogSegment, salt: UInt64, _ found: RecoveredState
     ) throws(StorageError) {
@@ -205,12 +203,12 @@ extension LogStore {
         segment.end += frameBytes(head.count - LogFrameHeader.bytes)
     }
 
-    /// Makes the end of the log what it was read as, whatever the last process left in memory.
+    /// Makes the log's tail on disk match what recovery read, which may have come from the page cache.
     ///
-    /// The last frame is written once more: if its sync had failed, the system may hold it as clean
-    /// although the disk never got it. A torn frame's first sector is zeroed, so that it is cut
-    /// once. Blocks behind that can't be read are written anew, which most disks mend; else whoever
-    /// reads an entry before them would fail too. A full disk that copies on write lets both wait.
+    /// The last frame is rewritten: after a failed sync, the kernel may consider pages clean that never reached the
+    /// disk. A torn frame's first sector is zeroed, so that the tear is reported only once. Unreadable blocks after the
+    /// tail are zeroed too, which makes most disks remap them; otherwise read-ahead from earlier entries would fail.
+    /// Both kinds of zeroing are skipped on a full copy-on-write file system.
     private static func repairTail(
         _ scan: SegmentScan, stop: Int, lastFrame: Int?, _ found: inout RecoveredState
     ) throws(StorageError) {
@@ -234,17 +232,16 @@ extension LogStore {
                     try file.write(zeroes, at: UInt64(block))
                 }
             } catch .full {
-                // Copied on write, on a full disk. The next frame begins with that sector: it can't count before.
+                // A full copy-on-write file system. Skipping is safe: the next frame overwrites the torn sector.
             }
             try file.rewriteAndSync(tail, at: UInt64(from))
         }
     }
 
-    /// Keeps the unused segments that follow on without a gap as spares, removes the rest, and those
-    /// that can't be read everywhere.
+    /// Keeps the consecutive, fully readable unused segments as spares, and deletes the rest.
     ///
-    /// One that was begun, and lost its header with the power, goes as well: should the next header
-    /// survive another loss, and the head behind it not, the old head with its old vote would count.
+    /// A segment that has a first frame but lost its header in a power failure is deleted too. If it were reused and
+    /// another power failure kept the new header but not the new frame, the old frame's stale vote would be restored.
     private static func keepSpares(
         _ disk: any Disk, _ directory: String, _ options: LogOptions,
         _ unused: [SegmentScan], after last: UInt64?, _ found: inout RecoveredState
@@ -263,7 +260,7 @@ extension LogStore {
             }
         }
         try onDisk { () throws(DiskError) in
-            // The newest goes first, durably, so that a crash leaves no gap in the numbers.
+            // Delete the newest first and sync each time, so that a crash leaves no gap in the sequence numbers.
             while let path = surplus.popLast() {
                 try disk.remove(path)
                 if !surplus.isEmpty { try disk.syncDirectory(directory) }

@@ -1,10 +1,9 @@
-// LogStore+Snapshot.swift: a log that goes on after a snapshot, which its own entries may not lead
-// to.
-// Belongs here: what of the log stays. Never here: the snapshot's pages (Snapshot/).
-// Source: Raft paper §7: entries after the snapshot stay if the one at its place agrees with it.
+// LogStore+Snapshot.swift: aligns the log with an installed snapshot.
+// Belongs here: which entries are kept. Never here: the snapshot's pages (Snapshot/).
+// Source: Raft paper §7: later entries are kept if the log has an entry with the snapshot's last index and term.
 
 extension LogStore {
-    /// What the log holds, as opening it would find it, if nothing is queued.
+    /// The log's durable state, as `open` would report it; accurate only while nothing is queued.
     public var contents: RecoveredLog {
         monitor.lock()
         defer { monitor.unlock() }
@@ -13,15 +12,13 @@ extension LogStore {
             termBeforeFirst: table.baseTerm, checkpointIntent: savedIntent, tornTail: nil)
     }
 
-    /// Makes the log go on from a snapshot, durably, if it does not already.
+    /// Durably makes the log continue from a snapshot; idempotent.
     ///
-    /// If the log has the snapshot's last entry nothing is lost of it. Otherwise all entries go,
-    /// and the log goes on after `index`. Term and vote are never lowered; a term below the
-    /// snapshot's is raised to it, without a vote in it. The commit index is at least `index`
-    /// afterwards. To be called before the log has a writer; calling it twice changes nothing.
+    /// If the log has the snapshot's last entry, all entries are kept. Otherwise all are discarded, and the log
+    /// continues after `index`. A term below the snapshot's is raised to it and the vote is cleared; a term is never
+    /// lowered. The commit index is raised to at least `index`. Call this before the writer thread starts.
     ///
-    /// - Throws: `corrupt` as `checkAlignment`; `disk`, after which it may be called again in
-    ///   another process.
+    /// - Throws: `corrupt` as in `checkAlignment`; `disk`, after which a restarted process may call this again.
     public func alignAfterSnapshot(index: UInt64, term: UInt64) throws(StorageError) {
         try checkAlignment(index: index, term: term)
         if self.term(of: index) != term { _ = try reset(to: index, term: term) }
@@ -34,14 +31,13 @@ extension LogStore {
             hardState.commit = max(hardState.commit, index)
             _ = try append([], hardState: hardState)
         }
-        // Often one frame; if not, the order of calls makes each prefix good.
+        // Usually one frame. If there are several, the order above makes a crash after any of them safe.
         while try flush() != nil {}
     }
 
-    /// Checks, changing nothing, that the log can go on from a snapshot.
+    /// Checks that the log can continue from a snapshot, without modifying the log.
     ///
-    /// - Throws: `corrupt` if the log begins after the snapshot, or if it has another entry in its
-    ///   place that is known to be committed.
+    /// - Throws: `corrupt` if the log starts after the snapshot, or has a conflicting committed entry at `index`.
     func checkAlignment(index: UInt64, term: UInt64) throws(StorageError) {
         let found = contents
         guard found.firstIndex <= index + 1 else {

@@ -1,5 +1,5 @@
-// LogStore+Waiting.swift: where the two threads of a log wait until there is something to do.
-// Belongs here: what wakes them. Never here: the threads (LogWriter.swift of Machine), the work itself.
+// LogStore+Waiting.swift: the waits of the log's writer and housekeeper threads.
+// Belongs here: their wake-up conditions. Never here: the threads (LogWriter.swift), the work itself.
 
 extension LogStore {
     /// Waits until there is something to flush; false when stopping and all is written.
@@ -13,7 +13,7 @@ extension LogStore {
         return true
     }
 
-    /// Waits for news after a full disk: more space, another try asked for; false when stopping.
+    /// Waits after a disk-full error until a retry is due; returns false when stopping.
     package func waitForSpace() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -33,7 +33,7 @@ extension LogStore {
         return !isStopping
     }
 
-    /// Tells both threads to end.
+    /// Asks the writer and housekeeper threads to exit.
     package func stopThreads() {
         monitor.lock()
         defer { monitor.unlock() }

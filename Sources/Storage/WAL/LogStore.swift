@@ -1,76 +1,72 @@
-// LogStore.swift: the Raft log on disk: its state, and who may touch which part of it.
-// Belongs here: fields, guards, small questions; the work is in LogStore+Recovery, +Append, +Flush,
-// +Read and +Housekeeping. Never here: threads (LogWriter.swift of Machine).
+// LogStore.swift: the state of the on-disk Raft log, and the locks that protect it.
+// Belongs here: fields, locks, accessors. Never here: operations (LogStore+Append.swift and the other extensions),
+// threads (LogWriter.swift).
 // Source: Docs.docc/WAL.md.
 
-/// The log of one member: entries, hard state and checkpoint intents, durable in the order handed
-/// over.
+/// A member's write-ahead log of entries, hard state and checkpoint intents, made durable in submission order.
 ///
-/// Three parties share it, each on a thread of its own or all on one:
-/// - the caller (the replica loop) hands over work with `append`, `truncate`, `reset`, `release`,
-///   and
-///   reads back; none of these waits for the disk except reading back;
-/// - the writer calls `flush`, one party at a time;
-/// - the housekeeper calls `housekeep`, one party at a time.
+/// Three roles share the log, on separate threads or on a single one:
+/// - the caller (the replica loop) calls `append`, `truncate`, `reset` and `release`, which never wait for the disk,
+///   and reads entries;
+/// - one writer calls `flush`;
+/// - one housekeeper calls `housekeep`.
 ///
-/// A failure of the disk other than a full one latches the log shut: every later call throws that
-/// error.
+/// A non-transient disk error is latched: the log fails permanently, and every later call throws that error.
 public final class LogStore: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var that does not name another owner.
     let disk: any Disk
     let directory: String
     let options: LogOptions
-    /// The log's salt: the caller's for a new log, else the one found.
+    /// The salt from `options` for a new log, otherwise the salt stored on disk.
     let salt: UInt64
 
-    /// Guards everything below; held for memory work only, never across a disk call.
+    /// Guards the mutable state below; never held across disk I/O.
     let monitor = Monitor()
-    /// Signalled for the writer: work was queued, space may be back, or the end.
+    /// Wakes the writer when records are queued, space may be available again, or the log stops.
     let workArrived = MonitorCondition()
-    /// Signalled for the housekeeper: a segment to prepare or to give back, or the end.
+    /// Wakes the housekeeper when a segment must be preallocated or reclaimed, or the log stops.
     let housekeepingDue = MonitorCondition()
-    /// Held across disk calls by whoever prepares or gives back segments; taken before `monitor`.
+    /// Held across the disk I/O that preallocates or reclaims segments; acquired before `monitor`.
     let housekeeping = Monitor()
 
-    // The caller's view: what has been handed over, durable or not.
+    // The submitted state, which may not be durable yet.
     var pending = LogQueue()
     var queuedLast: UInt64
     var queuedLastTerm: UInt64
     var lastTicket = LogTicket(0)
-    /// Charges of calls that are not durable yet, never more than the bound plus one call.
+    /// The frame bytes of all appends that are not durable yet; at most `queueBytesMax` plus one append.
     var queuedBytes = 0
-    /// Calls in the queue that void entries, and the lowest index they leave; see `readableLast`.
+    /// The number of queued truncations and resets, and the lowest index that they keep; see `readableLast`.
     var queuedTruncations = 0
     var truncationFloor = UInt64.max
 
-    // The disk's view: what is durable.
+    // The durable state.
     var table: LogTable
     var savedTicket = LogTicket(0)
     var savedHardState: LogHardState
     var savedIntent: [UInt8]?
     /// Segments in use, oldest first, without gaps; the last one is being written.
     var segments: [LogSegment]
-    /// Segments prepared ahead, in the order they will be used; they follow on the last in use.
+    /// Preallocated segments, in order; their sequence numbers continue those of `segments`.
     var spares: [LogSegment]
-    /// Segments given up, oldest first, whose files still have to go.
+    /// Released segments, oldest first, whose files have not been reclaimed yet.
     var retired: [LogSegment] = []
 
-    // Trouble.
+    // Error state.
     var failure: StorageError?
-    /// The last attempt to prepare a segment, or to write a frame, found no space.
+    /// Whether the last preallocation (`prepareFull`) or frame write (`writeFull`) found the disk full.
     var prepareFull = false
     var writeFull = false
-    /// Prepared space was given up for what writes into the rest of it take: see `releaseSpare`.
+    /// Whether a spare was deleted to free space for writes to the active segment; see `releaseSpare`.
     var hasReleasedSpare = false
     var isStopping = false
-    /// Whether anything that makes another try worth while happened since the last flush began.
+    /// Whether an append, a new spare or a `retry` call has occurred since the last flush began.
     var isRetryDue = false
-    /// Whether the housekeeper should look again; see `needsHousekeeping`.
     var isHousekeepingRequested = false
 
     /// Records being written; owned by the writer, not guarded by `monitor`.
     var outgoing = LogQueue()
-    /// Whether a flush is under way, to prove that there is one writer.
+    /// Detects concurrent calls of `flush`.
     var isFlushing = false
 
     init(
@@ -97,23 +93,23 @@ public final class LogStore: @unchecked Sendable {
         return table.base + 1
     }
 
-    /// The last entry handed over, durable or not.
+    /// The index of the last submitted entry, durable or not.
     public var lastIndex: UInt64 {
         monitor.lock()
         defer { monitor.unlock() }
         return queuedLast
     }
 
-    /// The newest ticket whose work is durable.
+    /// The newest ticket whose records are durable.
     public var savedThrough: LogTicket {
         monitor.lock()
         defer { monitor.unlock() }
         return savedTicket
     }
 
-    /// What fits without new space, and whether new space was refused.
+    /// The remaining preallocated space, and whether the disk is full.
     ///
-    /// Nothing fits while a write into prepared space is refused, as where files are copied on write.
+    /// No space is reported while writes into preallocated space fail, as they can on a copy-on-write file system.
     public var space: LogSpace {
         monitor.lock()
         defer { monitor.unlock() }
@@ -128,7 +124,6 @@ public final class LogStore: @unchecked Sendable {
         LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
     }
 
-    /// The path of a segment's file.
     func path(_ sequence: UInt64) -> String { Self.path(directory, sequence) }
 
     static func path(_ directory: String, _ sequence: UInt64) -> String {
@@ -137,31 +132,31 @@ public final class LogStore: @unchecked Sendable {
             + LogSegment.suffix
     }
 
-    /// Bytes that frames may still take in the segment being written; `monitor` is held.
+    /// The bytes left in the active segment; `monitor` is held.
     var currentCapacity: Int {
         guard let current = segments.last else { return 0 }
         return max(0, current.size - current.end)
     }
 
-    /// Bytes that a prepared segment has for frames after its head; `monitor` is held.
+    /// The bytes left in a new segment after its header and first frame; `monitor` is held.
     var freshCapacity: Int {
         options.segmentBytes - LogLimits.sectorBytes
             - Self.frameBytes(headBytes(intent: savedIntent?.count ?? 0))
     }
 
-    /// The records at the head of a segment: the hard state and the intent.
+    /// The size of the records in a segment's first frame: the hard state and an intent of `intent` bytes.
     func headBytes(intent: Int) -> Int {
         LogRecordHeader.bytes + LogHardState.payloadBytes + LogRecordHeader.bytes + intent
     }
 
-    /// What a frame with so many bytes of records takes from its segment.
+    /// The size on disk of a frame with `records` bytes of records, rounded up to whole sectors.
     static func frameBytes(_ records: Int) -> Int {
         let bytes = LogFrameHeader.bytes + records
         let rest = bytes % LogLimits.sectorBytes
         return rest == 0 ? bytes : bytes + LogLimits.sectorBytes - rest
     }
 
-    /// Shuts the log for good, and returns the error that every call throws from now on.
+    /// Fails the log permanently, and returns the error that every later call throws.
     func latch(_ error: DiskError) -> StorageError {
         monitor.lock()
         defer { monitor.unlock() }
@@ -173,7 +168,6 @@ public final class LogStore: @unchecked Sendable {
     }
 }
 
-/// A file of the log.
 struct LogSegment {
     static let suffix = ".wal"
 
@@ -181,14 +175,14 @@ struct LogSegment {
     let file: any DiskFile
     /// The file's length, which never changes while it is in use.
     let size: Int
-    /// The last entry before this segment.
+    /// The index of the last entry before this segment.
     var baseIndex: UInt64 = 0
-    /// Where the next frame goes; a multiple of the sector.
+    /// The sector-aligned offset of the next frame.
     var end = 0
-    /// Whether some of it could not be read: once it is given back, its file is not used again.
+    /// Whether part of the file may be unreadable, in which case it is deleted instead of recycled.
     var isCorrupt = false
 
-    /// The number in a file's name, or nil if it is not a segment's.
+    /// The sequence number in a segment's file name; nil for any other name.
     static func sequence(ofName name: String) -> UInt64? {
         guard name.hasSuffix(suffix) else { return nil }
         let digits = name.dropLast(suffix.count)
@@ -198,11 +192,11 @@ struct LogSegment {
 }
 
 extension LogHardState {
-    /// The vote; term and commit stand in the record's fixed part.
+    /// The payload is only the vote; the term and the commit index are in the record header.
     static let payloadBytes = 8
 }
 
-/// Runs a disk call, turning its error into the module's.
+/// Runs a disk call, wrapping its `DiskError` in a `StorageError`.
 @inline(__always)
 package func onDisk<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
     do throws(DiskError) {

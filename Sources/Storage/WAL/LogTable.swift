@@ -1,10 +1,9 @@
-// LogTable.swift: where each entry of the log is, 8 bytes per entry.
-// Belongs here: index to place and term, in memory. Never here: files, locks.
-// Invariants: one place per index from base + 1 to last; terms never decrease along the log.
+// LogTable.swift: the in-memory index of the log, 8 bytes per entry.
+// Belongs here: mapping an entry index to its location and term. Never here: files, locks.
+// Invariants: one location per index from base + 1 to last; terms never decrease along the log.
 
 internal import DequeModule
 
-/// The place of a record: which segment, and how far into it.
 struct LogLocation: Equatable {
     /// Segment sequence in the upper half, byte offset in the lower: both are below 2^32.
     let packed: UInt64
@@ -18,12 +17,12 @@ struct LogLocation: Equatable {
     var offset: Int { Int(packed & 0xffff_ffff) }
 }
 
-/// The entries of the log in order, each by its place, and their terms as runs.
+/// The location of every entry, and the entries' terms in run-length encoding.
 struct LogTable {
     /// The index before the first entry, and its term.
     private(set) var base: UInt64
     private(set) var baseTerm: UInt64
-    /// Places of the entries after `base`.
+    /// The locations of the entries after `base`.
     private var locations: Deque<LogLocation> = []
     /// Where each term begins, ascending; the first run may begin before `base`.
     private var runs: [Run] = []
@@ -58,7 +57,6 @@ struct LogTable {
         self = LogTable(base: index, baseTerm: term)
     }
 
-    /// Forgets the entries up to and including `index`.
     mutating func drop(through index: UInt64) {
         guard index > base else { return }
         precondition(index <= last, "drop through \(index) of \(last)")
@@ -66,7 +64,7 @@ struct LogTable {
         locations.removeFirst(Int(index - base))
         base = index
         baseTerm = term ?? baseTerm
-        // The run that covers `base` stays: it may go on after it.
+        // Keep the run that covers `base`, because it may extend to later entries.
         let stale = runs.prefix { $0.first <= index }.count
         if stale > 1 { runs.removeFirst(stale - 1) }
         if base == last { runs.removeAll() }

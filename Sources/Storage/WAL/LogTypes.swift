@@ -1,14 +1,14 @@
-// LogTypes.swift: the values that cross the border of the log.
-// Belongs here: plain data. Never here: their bytes (LogFormat.swift), what Raft makes of them.
+// LogTypes.swift: the value types of the log's API.
+// Belongs here: plain data. Never here: encoding (LogFormat.swift), Raft semantics.
 // Indexes, terms and kinds are plain integers on purpose: Storage does not know Raft.
 
 /// One entry of the log as Storage sees it.
 public struct LogEntry: Equatable, Sendable {
-    /// The place in the log; the first entry ever has 1.
+    /// The entry's index, counted from 1.
     public var index: UInt64
-    /// The term of the leader that made it; never decreases along the log.
+    /// The term of the leader that created the entry; never decreases along the log.
     public var term: UInt64
-    /// What the payload is; Storage keeps it and attaches no meaning.
+    /// The payload's type, which is opaque to Storage.
     public var kind: UInt8
     /// The content, at most `LogLimits.payloadBytesMax`.
     public var payload: [UInt8]
@@ -26,12 +26,12 @@ public struct LogEntry: Equatable, Sendable {
 public struct LogHardState: Equatable, Sendable {
     /// The newest term seen.
     public var term: UInt64
-    /// Whom it voted for in that term; 0 is nobody.
+    /// The member voted for in `term`; 0 for none.
     public var vote: UInt64
     /// An index known to be committed; a hint that may lag, never past the last entry.
     public var commit: UInt64
 
-    /// Creates a hard state; without arguments that of a member which never ran.
+    /// Creates a hard state; the defaults are those of a new member.
     public init(term: UInt64 = 0, vote: UInt64 = 0, commit: UInt64 = 0) {
         self.term = term
         self.vote = vote
@@ -39,38 +39,34 @@ public struct LogHardState: Equatable, Sendable {
     }
 }
 
-/// The place of one call in the order of saves.
-///
-/// Everything handed over up to and including this ticket is durable once the ticket is reported
-/// saved.
+/// The sequence number of a submitted write; once a ticket is reported saved, all earlier writes are durable too.
 public struct LogTicket: Hashable, Comparable, Sendable {
     /// Counts from 1 since the log was opened; 0 is before the first.
     public let rawValue: UInt64
 
-    /// Creates a ticket of a given number.
+    /// Creates a ticket with the given number.
     public init(_ rawValue: UInt64) {
         self.rawValue = rawValue
     }
 
-    /// Whether a was handed out before b.
+    /// Whether `a` was issued before `b`.
     public static func < (a: LogTicket, b: LogTicket) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// How a log is laid out; the format is the same for all values.
+/// The settings of a log; they do not affect the file format.
 public struct LogOptions: Equatable, Sendable {
-    /// The size of new segments, a multiple of the sector.
+    /// The size of new segments, a multiple of the sector size.
     public var segmentBytes: Int
-    /// The most bytes that wait in memory.
+    /// The maximum size of the in-memory write queue.
     public var queueBytesMax: Int
-    /// What a segment that is prepared ahead leaves free on the disk, for others to grow.
-    ///
-    /// One that the log can't go on without takes it.
+    /// The disk space that background preallocation leaves free for other files; a segment that the writer needs
+    /// immediately may use this space.
     public var freeBytesKept: UInt64
-    /// A random number drawn by the caller, kept in a new log for its life.
+    /// A random number chosen by the caller and stored permanently in a new log.
     ///
-    /// No client learns it, so none can make a value that looks like part of the log.
+    /// Clients never see the salt, so they cannot craft a value that recovery would mistake for a frame.
     public var salt: UInt64
-    /// Whether a file records the last segment in use, so that its loss is noticed.
+    /// Whether a marker file records the newest segment, so that the loss of that segment is detected.
     public var recordsLastSegment = false
 
     /// Creates options; only the salt has no default.
@@ -88,7 +84,7 @@ public struct LogOptions: Equatable, Sendable {
     }
 }
 
-/// What was found when a log was opened.
+/// The result of log recovery.
 public struct RecoveredLog: Equatable, Sendable {
     /// The newest saved hard state; all zero if none ever was.
     public var hardState: LogHardState
@@ -100,35 +96,35 @@ public struct RecoveredLog: Equatable, Sendable {
     public var termBeforeFirst: UInt64
     /// The payload of the newest saved checkpoint intent.
     public var checkpointIntent: [UInt8]?
-    /// What an interrupted write had left at the end, for a line in the log.
+    /// The torn write that recovery truncated, if any, for logging.
     public var tornTail: TornTail?
-    /// Why old segments of which no entry is needed were given up, for another one.
+    /// The error that made recovery discard old, already checkpointed segments, if any, for logging.
     public var corruption: StorageError?
 }
 
-/// A write that a crash had interrupted, and that was cut off; nothing in it had been acknowledged.
+/// A write that was interrupted by a crash and truncated by recovery; nothing in it had been acknowledged.
 public struct TornTail: Equatable, Sendable {
     /// The segment file.
     public var file: String
-    /// Where the cut was made.
+    /// The offset at which the log was truncated.
     public var offset: UInt64
-    /// How long the interrupted frame claims to be, or one sector where even that is lost.
+    /// The size of the torn frame according to its header.
     public var bytes: UInt64
 }
 
-/// How much more the log can take without asking the file system for space.
+/// How much the log can still accept without allocating disk space.
 public struct LogSpace: Equatable, Sendable {
-    /// Bytes of records that fit into what is prepared.
+    /// The bytes of records that fit into preallocated space.
     public var preparedBytes: Int
-    /// The last attempt to get more space found the disk full.
+    /// Whether the last attempt to allocate or write found the disk full.
     ///
-    /// The caller refuses what makes the store grow; what is prepared serves the rest.
+    /// The caller then refuses requests that grow the store, and uses the preallocated space for all others.
     public var isFull: Bool
-    /// Files are copied on write here, and what is written goes where prepared space was given up.
+    /// Whether a spare segment was deleted so that writes can continue on a full copy-on-write file system.
     ///
-    /// So it is for what gives space back, until another segment can be prepared.
+    /// Until another segment can be preallocated, the remaining space is meant for operations that free space.
     public var hasReleasedSpare: Bool
 
-    /// Whether so many bytes of records fit into the log, which gets more space as long as there is any.
+    /// Whether `bytes` of records fit into the log; always true unless the disk is full.
     public func canAccept(_ bytes: Int) -> Bool { !isFull || bytes <= preparedBytes }
 }

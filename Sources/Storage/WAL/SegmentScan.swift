@@ -1,18 +1,18 @@
-// SegmentScan.swift: reading one segment from its head to the first frame that is not whole.
-// Belongs here: parsing with checks. Never here: what its end means (LogStore+Recovery.swift).
-// Source: LogFormat.swift; how torn is told from corrupt is argued in Docs.docc/WAL.md.
+// SegmentScan.swift: reads one segment up to its first invalid frame.
+// Belongs here: parsing and verification. Never here: recovery decisions (LogStore+Recovery.swift).
+// Source: LogFormat.swift; Docs.docc/WAL.md explains how a torn write is distinguished from corruption.
 
-/// A segment file under examination, with a window of its bytes in memory.
+/// A buffered reader of one segment file, used during recovery.
 struct SegmentScan {
     let file: any DiskFile
     let path: String
     let sequence: UInt64
     let size: Int
-    /// The header, if the file is in use under its present name.
+    /// Nil if the file has no valid header for its current name, as is the case for a spare.
     let header: LogSegmentHeader?
-    /// Where unreadable blocks begin; in the window they are zeroes.
+    /// The offsets of unreadable blocks, which appear as zeros in `window`.
     private(set) var unreadable: [Int] = []
-    /// What it said of the last of them.
+    /// The error of the most recent unreadable block.
     private var failure: DiskError?
     private var window: [UInt8] = []
     private var windowStart = 0
@@ -39,7 +39,7 @@ struct SegmentScan {
         return Array(window[span])
     }
 
-    /// Throws what the medium said if it did not give back some of these bytes, which were asked for before.
+    /// Throws the disk's error if this range, which `fill` must have loaded, overlaps an unreadable block.
     private func checkReadable(_ offset: Int, _ count: Int) throws(StorageError) {
         guard let failure else { return }
         let wanted = offset..<offset + count
@@ -47,9 +47,9 @@ struct SegmentScan {
         if isHit { throw .disk(failure) }
     }
 
-    /// Takes in frames from the start up to `end`, or as long as they are whole.
+    /// Replays frames into `found` until `end` or the first invalid frame.
     ///
-    /// - Returns: where it stopped, and where the last whole frame begins.
+    /// - Returns: the offset at which the scan stopped, and the offset of the last valid frame.
     mutating func readFrames(
         end: Int?, into found: inout RecoveredState
     ) throws(StorageError) -> (stop: Int, lastFrame: Int?) {
@@ -62,11 +62,10 @@ struct SegmentScan {
         return (offset, lastFrame)
     }
 
-    /// Takes in the frame at `offset`, or returns nil with nothing changed if it is not whole.
+    /// Replays the frame at `offset` and returns its size on disk; returns nil without changes if it is invalid.
     ///
-    /// - Returns: the bytes the frame takes up.
-    /// - Throws: `disk` if the medium does not give back all of it, or the place where it would begin: it may have been
-    ///   acknowledged. `incompatible` if it is whole, and has a record that only a newer version knows.
+    /// - Throws: `disk` if any part of the frame is unreadable, because it may have been acknowledged; `incompatible`
+    ///   if the frame is intact but has a record that only a newer version knows.
     private mutating func readFrame(
         _ offset: Int, into found: inout RecoveredState
     ) throws(StorageError) -> Int? {
@@ -98,7 +97,7 @@ struct SegmentScan {
         return LogStore.frameBytes(frame.bodyBytes)
     }
 
-    /// Whether every record of a frame is whole and they are all there, known or not.
+    /// Whether a frame's record count and checksums match, including records of unknown types.
     private func isIntact(_ frame: LogFrameHeader, _ span: Range<Int>) -> Bool {
         window.withUnsafeBytes { all in
             let body = UnsafeRawBufferPointer(rebasing: all[span])
@@ -119,11 +118,10 @@ struct SegmentScan {
         }
     }
 
-    /// Proves that no frame was begun after a bad one at `stop`: then that one was never
-    /// acknowledged.
+    /// Verifies that no frame follows the invalid one at `stop`, which can therefore be treated as a torn write.
     ///
-    /// Blocks that can't be read count as having none. Frames leave no gap: if there is none where the next one would
-    /// have to begin, there is none further on. So only that place must be readable.
+    /// Frames are contiguous, so only the offset at which the next frame would start must be readable. Other unreadable
+    /// blocks are assumed to hold no frame.
     mutating func checkNothingFollows(_ stop: Int) throws(StorageError) {
         var offset = stop + LogLimits.sectorBytes
         while offset + LogFrameHeader.bytes <= size {
@@ -141,8 +139,7 @@ struct SegmentScan {
         try checkReadable(next, LogFrameHeader.bytes)
     }
 
-    /// Proves that a file without a header was never in use: of a write that was, at most the first
-    /// frame is there.
+    /// Verifies that a file without a header was never in use; an interrupted rollover leaves at most the first frame.
     mutating func checkUnused() throws(StorageError) {
         do {
             try checkNothingFollows(LogLimits.sectorBytes)
@@ -152,14 +149,13 @@ struct SegmentScan {
         }
     }
 
-    /// Whether a file that was never in use may be: all of it can be read, and it does not have the head of a segment
-    /// without the header.
+    /// Whether an unused file can serve as a spare: it is fully readable and has no frame from an interrupted rollover.
     func isFresh() throws(StorageError) -> Bool {
         var scan = self
         return try scan.frameHeader(at: LogLimits.sectorBytes) == nil && scan.unreadable.isEmpty
     }
 
-    /// What an interrupted write left at the end of the log, if it shows.
+    /// Describes the torn frame at `stop`; nil if there is no valid frame header there.
     mutating func tornTail(at stop: Int) throws(StorageError) -> TornTail? {
         guard stop + LogLimits.sectorBytes <= size, let frame = try frameHeader(at: stop) else {
             return nil
@@ -177,8 +173,7 @@ struct SegmentScan {
         }
     }
 
-    /// Brings bytes into the window; returns where in it they are, fewer than asked at the end of
-    /// the file.
+    /// Loads bytes into `window` and returns their range in it, which is shorter at the end of the file.
     private mutating func fill(_ offset: Int, _ count: Int) throws(StorageError) -> Range<Int> {
         let wanted = min(count, max(0, size - offset))
         if offset < windowStart || offset + wanted > windowStart + window.count {
@@ -197,7 +192,7 @@ struct SegmentScan {
         return from..<min(from + wanted, window.count)
     }
 
-    /// Reads block by block what can't be read at once; those that the medium does not give back are noted.
+    /// Reads a range block by block after a media error, recording the unreadable blocks.
     private mutating func readBlocks(
         _ offset: Int, _ count: Int
     ) throws(StorageError) -> [UInt8] {
@@ -226,7 +221,7 @@ struct SegmentScan {
 }
 
 extension RecoveredState {
-    /// Takes in one whole record; what contradicts the records before it is corruption.
+    /// Replays one intact record; a record that contradicts earlier ones is reported as corruption.
     mutating func take(
         _ record: LogRecordHeader, _ payload: UnsafeRawBufferPointer, sequence: UInt64, offset: Int,
         path: String
@@ -247,7 +242,7 @@ extension RecoveredState {
         case .checkpointIntent:
             intent = Array(payload)
         case .truncation where record.index < table.base:
-            // What it cut was in segments given back since; it is where the log now begins.
+            // The truncation point is in a segment that has since been released, so the log now starts there.
             table.reset(to: record.index, term: record.term)
         case .truncation:
             guard record.index <= table.last else { throw corrupt("cut after \(record.index)") }

@@ -1,5 +1,5 @@
-// HTTPHandler.swift: plain HTTP requests and answers, the same for HTTP/1.1 and for HTTP/2 without
-// gRPC. Belongs here: plain values and the callbacks. Never here: routes and bodies (Server).
+// HTTPHandler.swift: non-gRPC HTTP requests and responses, for both HTTP/1.1 and HTTP/2.
+// Belongs here: value types and callbacks. Never here: routes and bodies (Server).
 
 public import Calls
 
@@ -9,13 +9,13 @@ public struct HTTPRequest: Sendable {
     public var method: String
     /// The path without the query, percent-encoded as it was sent.
     public var path: String
-    /// The query as it was sent, for those who have to refuse what is not well encoded.
+    /// The raw query string, for handlers that must reject malformed encodings.
     public var queryText: String
     /// The headers in their order, names in lower case; HTTP/2's `:authority` is given as `host`.
     public var headers: [(String, String)]
     /// The whole body; its size is bounded by `ConnectionLimits.httpBodyBytesMax`.
     public var body: [UInt8]
-    /// Who sent it.
+    /// The client that sent the request.
     public var peer: PeerInfo
 
     /// The value of the first header with this lower-case name.
@@ -24,7 +24,7 @@ public struct HTTPRequest: Sendable {
     }
 }
 
-/// One complete HTTP answer; Transport adds `content-length`.
+/// One complete HTTP response; Transport adds `content-length`.
 public struct HTTPResponse: Sendable {
     /// The status code.
     public var status: Int
@@ -33,7 +33,7 @@ public struct HTTPResponse: Sendable {
     /// The body.
     public var body: [UInt8]
 
-    /// Makes an answer.
+    /// Creates a response.
     public init(status: Int, headers: [(String, String)] = [], body: [UInt8] = []) {
         self.status = status
         self.headers = headers
@@ -41,54 +41,53 @@ public struct HTTPResponse: Sendable {
     }
 }
 
-/// Answers the HTTP requests of all connections of one event loop.
+/// Handles the HTTP requests of all connections of one event loop.
 ///
-/// A request is first offered to `open`, for an answer in parts; only if that declines, `handle`
-/// gets it. Order of calls for one `HTTPStream`: `open`, then `received` (WebSocket only) and
-/// `drained` any number of times, perhaps `stopping`, then `closed`, unless the handler ended the stream before.
+/// Each request is first offered to `open` for a streamed response, and goes to `handle` if `open` declines. The
+/// callback order for one `HTTPStream` is `open`, then `received` (WebSocket only) and `drained` any number of times,
+/// possibly `stopping`, then `closed` unless the handler has already ended the stream.
 public protocol HTTPHandler: AnyObject {
-    /// Handles one request; `respond` is called exactly once, later if need be, and from any
-    /// thread.
+    /// Handles one request; `respond` must be called exactly once, at any time and from any thread.
     func handle(_ request: HTTPRequest, respond: @escaping @Sendable (HTTPResponse) -> Void)
-    /// Takes a request whose answer goes through `stream`; false leaves it to `handle`.
+    /// Returns true to respond through `stream`, or false to leave the request to `handle`.
     func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool
-    /// The answer to a request whose body is above `ConnectionLimits.httpBodyBytesMax`; here it has none.
+    /// The response to a request whose body exceeds `ConnectionLimits.httpBodyBytesMax`; `request.body` is not valid.
     func rejection(tooLarge request: HTTPRequest) -> HTTPResponse
-    /// Whether a request may become a WebSocket connection, which `open` then gets.
+    /// Whether a request may be upgraded to a WebSocket, which is then passed to `open`.
     func accepts(webSocket request: HTTPRequest) -> Bool
-    /// One complete message came over a WebSocket.
+    /// Delivers one complete WebSocket message.
     func received(_ stream: HTTPStream, _ message: [UInt8])
-    /// The client will send no more, and may still be answered.
+    /// The client has closed its sending side, but may still read the response.
     ///
-    /// Unless it has a WebSocket it may also be gone: an answer that may have no end has to end now.
+    /// Except on a WebSocket, the client may also have disconnected, so an unbounded response must end now.
     func halfClosed(_ stream: HTTPStream)
     /// `bufferedBytes` fell below the low-water mark after having been above the high-water mark.
     func drained(_ stream: HTTPStream)
-    /// The listener is drained: an answer that may have no end has to end now.
+    /// The listener is draining, so an unbounded response must end now.
     func stopping(_ stream: HTTPStream)
-    /// The client is gone.
+    /// The client has disconnected.
     func closed(_ stream: HTTPStream)
 }
 
 extension HTTPHandler {
-    /// Declines: not every handler answers in parts.
+    /// Declines by default, which leaves the request to `handle`.
     public func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool { false }
-    /// Says so to people: not every handler has a form for errors.
+    /// Returns a plain-text 413 response by default.
     public func rejection(tooLarge request: HTTPRequest) -> HTTPResponse {
         HTTPResponse(
             status: 413, headers: [("content-type", "text/plain; charset=utf-8")],
             body: Array("Request Entity Too Large\n".utf8))
     }
-    /// Declines.
+    /// Declines by default.
     public func accepts(webSocket request: HTTPRequest) -> Bool { false }
-    /// Does nothing: no WebSocket was accepted.
+    /// Does nothing by default.
     public func received(_ stream: HTTPStream, _ message: [UInt8]) {}
-    /// Does nothing: every answer has an end.
+    /// Does nothing by default.
     public func halfClosed(_ stream: HTTPStream) {}
-    /// Does nothing: no stream was taken.
+    /// Does nothing by default.
     public func drained(_ stream: HTTPStream) {}
-    /// Does nothing: every answer has an end.
+    /// Does nothing by default.
     public func stopping(_ stream: HTTPStream) {}
-    /// Does nothing: no stream was taken.
+    /// Does nothing by default.
     public func closed(_ stream: HTTPStream) {}
 }

@@ -1,20 +1,20 @@
-// HTTPStream.swift: the answer to one HTTP request, given whole or in parts.
-// Belongs here: what the server may do with it, and its state. Never here: bytes on the wire (HTTP1/,
-// HTTP2/). A stream ends once: by `respond`, `end`, `abort`, or by the client.
+// HTTPStream.swift: the response to one HTTP request, sent at once or streamed.
+// Belongs here: the handler's API and the stream's state. Never here: wire formats (HTTP1/, HTTP2/).
+// A stream ends exactly once: by `respond`, `end` or `abort`, or when the client closes it.
 
-/// The answer to one HTTP request, or one WebSocket connection.
+/// The response to one HTTP request, or one WebSocket connection.
 ///
-/// It is confined to its connection's event loop. What is said after its end is ignored.
+/// A stream is confined to its connection's event loop. Writes after the stream has ended are ignored.
 public final class HTTPStream: @unchecked Sendable {
     // Guarded by the connection's event loop, which every sink checks.
 
-    /// Whether what is written are messages, and messages come in.
+    /// Whether the stream is a WebSocket, which carries messages in both directions.
     public let isWebSocket: Bool
-    /// Whether it can still be answered.
+    /// Whether the stream can still be written to.
     public private(set) var isOpen = true
     /// Whether `begin` was called.
     public private(set) var hasBegun = false
-    /// The handler's own state of this stream.
+    /// Per-stream state for the handler's own use.
     public var context: AnyObject?
 
     private var sink: (any HTTPStreamSink)?
@@ -24,19 +24,17 @@ public final class HTTPStream: @unchecked Sendable {
         self.isWebSocket = isWebSocket
     }
 
-    /// Bytes accepted by `write` that the connection has not taken yet.
+    /// Bytes passed to `write` that the connection has not sent yet.
     public var bufferedBytes: Int { sink?.bufferedBytes ?? 0 }
 
-    /// Answers at once and in whole.
-    ///
-    /// A WebSocket client gets the body as one message, and the end.
+    /// Sends a complete response; on a WebSocket, sends the body as one message and closes the connection.
     public func respond(_ response: HTTPResponse) {
         guard isOpen else { return }
         precondition(!hasBegun || isWebSocket, "the answer has begun already")
         detach()?.respond(response)
     }
 
-    /// Begins an answer in parts: status and headers.
+    /// Starts a streamed response by sending its status and headers.
     public func begin(status: Int, headers: [(String, String)]) {
         guard isOpen else { return }
         precondition(!hasBegun, "the answer has begun already")
@@ -44,23 +42,23 @@ public final class HTTPStream: @unchecked Sendable {
         sink?.begin(HTTPResponse(status: status, headers: headers))
     }
 
-    /// Queues the next part.
+    /// Queues the next part of the body.
     ///
-    /// - Parameter endsMessage: whether a message over a WebSocket is complete with it.
+    /// - Parameter endsMessage: whether these bytes complete a WebSocket message.
     public func write(_ bytes: [UInt8], endsMessage: Bool = true) {
         guard isOpen, !bytes.isEmpty else { return }
         precondition(hasBegun || isWebSocket, "the answer has not begun")
         sink?.write(bytes, endsMessage: endsMessage)
     }
 
-    /// Ends the answer after what is queued.
+    /// Ends the response after the queued bytes.
     public func end() {
         guard isOpen else { return }
         precondition(hasBegun || isWebSocket, "the answer has not begun")
         detach()?.end()
     }
 
-    /// Breaks the answer off so that the client sees that it is not complete.
+    /// Aborts the response so that the client can tell that it is incomplete.
     public func abort() {
         detach()?.abort()
     }
@@ -71,7 +69,7 @@ public final class HTTPStream: @unchecked Sendable {
     /// Reads from a WebSocket client again.
     public func resumeReceiving() { sink?.setReading(true) }
 
-    /// Marks the stream as over; the sink, if it was open.
+    /// Marks the stream as closed, and returns its sink if the stream was open.
     @discardableResult
     func detach() -> (any HTTPStreamSink)? {
         isOpen = false
@@ -80,7 +78,7 @@ public final class HTTPStream: @unchecked Sendable {
     }
 }
 
-/// Carries the answer of one request; called on the connection's event loop.
+/// Writes one request's response to the connection; called on the connection's event loop.
 protocol HTTPStreamSink: AnyObject {
     var bufferedBytes: Int { get }
     func respond(_ response: HTTPResponse)

@@ -1,5 +1,5 @@
 // ListenerConfiguration.swift: where to listen and how.
-// Belongs here: settings. Never here: their defaults' reasons (Limits.swift), flag names (Settings).
+// Belongs here: settings. Never here: the reasons for their defaults (Limits.swift), flag names (Settings).
 
 /// A TLS protocol version.
 public enum TLSVersion: Int, Comparable, Sendable {
@@ -14,21 +14,21 @@ public enum TLSVersion: Int, Comparable, Sendable {
     }
 }
 
-/// The certificate and rules of a TLS port.
+/// The certificate and TLS settings of a port.
 public struct TLSConfiguration: Sendable {
     /// The PEM file of the certificate and its chain.
     public var certificateFile: String
     /// The PEM file of the private key.
     public var keyFile: String
-    /// The PEM file of the authorities client certificates are verified against.
+    /// The PEM file of the CAs against which client certificates are verified.
     public var trustedCAFile: String?
-    /// The file of revocation lists of those authorities, PEM or DER; nil for none.
+    /// The certificate revocation list (CRL) file, in PEM or DER format; nil for none.
     public var revocationFile: String?
-    /// Host names of which a client's certificate must have one; none listed is all.
+    /// A client's certificate must match one of these host names; empty allows any.
     public var allowedHostnames: [String]
     /// Whether a client without a valid certificate is refused.
     public var requireClientCertificate: Bool
-    /// Whether a server's certificate is checked, where this side dials.
+    /// Whether outgoing connections verify the server's certificate.
     public var verifiesServer = true
     /// The oldest version accepted.
     public var minimumVersion: TLSVersion
@@ -37,7 +37,7 @@ public struct TLSConfiguration: Sendable {
     /// The TLS 1.2 cipher suites by OpenSSL or IANA name; empty is OpenSSL's default.
     public var cipherSuites: [String]
 
-    /// Describes a TLS port.
+    /// Creates a TLS configuration.
     public init(
         certificateFile: String, keyFile: String, trustedCAFile: String? = nil,
         revocationFile: String? = nil, allowedHostnames: [String] = [],
@@ -56,14 +56,14 @@ public struct TLSConfiguration: Sendable {
     }
 }
 
-/// A place to listen at.
+/// An address to listen on.
 public enum ListenerAddress: Sendable, CustomStringConvertible {
-    /// An address or host name, and a port; 0 takes any free one.
+    /// An IP address or host name, and a port; port 0 picks a free port.
     case tcp(host: String, port: Int)
     /// The file of a Unix socket.
     case unix(path: String)
 
-    /// The address as an error names it.
+    /// The address as shown in error messages.
     public var description: String {
         switch self {
         case .tcp(let host, let port): "\(host):\(port)"
@@ -74,24 +74,24 @@ public enum ListenerAddress: Sendable, CustomStringConvertible {
 
 /// Where a listener listens and what it accepts.
 public struct ListenerConfiguration: Sendable {
-    /// The place to listen at.
+    /// The address to listen on.
     public var address: ListenerAddress
     /// Whether other processes may listen on the same port.
     public var reusesPort: Bool
     /// TLS, or nil for plain text.
     public var tls: TLSConfiguration?
-    /// The bounds of every connection.
+    /// The limits that apply to each connection.
     public var limits: ConnectionLimits
     /// Whether gRPC is served; false is HTTP only.
     public var servesRPC: Bool
-    /// Whether all else is served; false is gRPC only.
+    /// Whether non-gRPC HTTP requests are served.
     public var servesHTTP = true
-    /// Whether a client may speak plain text where there is TLS.
+    /// Whether a TLS port also accepts plain-text connections.
     public var acceptsPlainText = false
-    /// Who may connect to a Unix socket, as its file's permissions; nil is up to the umask.
+    /// The file permissions of a Unix socket; nil leaves them to the umask.
     public var socketMode: UInt32?
 
-    /// Describes a listener.
+    /// Creates a listener configuration.
     public init(
         address: ListenerAddress, tls: TLSConfiguration? = nil,
         limits: ConnectionLimits = ConnectionLimits(), servesRPC: Bool = true,

@@ -1,41 +1,40 @@
 // RPCCall.swift: one gRPC call, which is one HTTP/2 stream.
-// Belongs here: what the server may ask of a call, and the call's own state. Never here: frames
-// (HTTP2/). One object per call and one array per message: this is the hot path.
+// Belongs here: the handler's API and the call's state. Never here: frames (HTTP2/).
+// This is the hot path: it allocates one object per call and one array per message.
 
 public import Calls
 import NIOCore
 
 /// One gRPC call.
 ///
-/// It is confined to its connection's event loop: every method traps elsewhere. Sending on a call
-/// that was cancelled does nothing; sending after `finish` is a programmer's mistake and traps.
+/// A call is confined to its connection's event loop, and its methods trap on any other thread. Sending on a canceled
+/// call does nothing; sending after `finish` is a programming error and traps.
 public final class RPCCall: @unchecked Sendable {
     // Guarded by the connection's event loop, which every entry point checks.
 
     enum Phase: UInt8 {
         /// The client may send and the server has not finished.
         case open
-        /// The final status is decided; output may still wait.
+        /// The final status is set, but output may still be queued.
         case finished
-        /// The stream is gone.
         case closed
     }
 
-    /// The method's place in the table the server registered; -1 before it is known.
+    /// The method's index in the server's method table; -1 until it is known.
     public internal(set) var methodIndex = -1
     /// The metadata the services read.
     public internal(set) var metadata = CallMetadata()
-    /// When the client gives up, in nanoseconds of the event loop's monotonic clock.
+    /// The client's deadline, in nanoseconds of the event loop's monotonic clock.
     public internal(set) var deadline: UInt64?
-    /// The handler's own state of this call; let go when the stream is gone.
+    /// Per-call state for the handler's own use; released when the stream closes.
     public var context: AnyObject?
-    /// The last message that a handler wants to remember until the call ends.
+    /// A message that the handler wants to keep until the call ends.
     public var lastMessage: [UInt8] = []
-    /// The charge for its request, which lasts as long as anything refers to the call.
+    /// The memory charge for the request, held until the call is deallocated.
     package var charge: MemoryCharge?
-    /// The user that the server found to make the call; nil before that, or where there are no users.
+    /// The authenticated user; nil before authentication, or if authentication is disabled.
     public var user: String?
-    /// When the call's first bytes came, in nanoseconds of the event loop's monotonic clock.
+    /// When the call's first bytes arrived, in nanoseconds of the event loop's monotonic clock.
     public let startNanoseconds: Int64
     /// Bytes of messages that came from the client.
     public internal(set) var receivedBytes = 0
@@ -44,41 +43,40 @@ public final class RPCCall: @unchecked Sendable {
 
     let connection: HTTP2Connection
     let streamID: Int32
-    /// Where the connection keeps this call.
+    /// The call's index in `connection.calls`.
     var slot = 0
     var phase = Phase.open
     var kind = RPCKind.unary
-    /// Whether the handler knows of the call.
+    /// Whether the handler's `start` has been called.
     var isStarted = false
     /// Whether the client closed its side.
     var isRemoteClosed = false
     /// Whether the response headers were submitted.
     var hasResponded = false
-    /// Whether HTTP/2 waits for `resume` before it asks for more bytes.
+    /// Whether nghttp2 has deferred the stream's DATA until `HTTP2Connection.resume` is called.
     var isDeferred = false
     var isPaused = false
     var isAboveHighWater = false
-    /// Whether the client may send more than it was allowed already: nobody asked it to stop, and it takes its
-    /// answers.
+    /// Whether the client may get more flow-control window: the call is not paused and its responses are being read.
     var mayReceive: Bool { !isPaused && !isAboveHighWater && pausedInput.isEmpty }
-    /// Whether the client was not given back its window when it had used enough of it.
+    /// Whether a window update was due but was withheld because `mayReceive` was false.
     var isWindowWithheld = false
-    /// Whether Transport ended the call: what the handler still says is ignored.
+    /// Whether Transport ended the call, in which case further output from the handler is ignored.
     var isAbandoned = false
     /// Bytes of the message begun by `beginMessage` that were not sent yet.
     var partBytesLeft = 0 {
         didSet { connection.missingPartBytes += partBytesLeft - oldValue }
     }
-    /// Whether the client compresses its messages: the answers are, too.
+    /// Whether the client uses gzip, in which case responses are compressed too.
     var isGzipped = false
-    /// When the message that is arriving began.
+    /// When the incoming message began to arrive, for the request timeout.
     var messageStartTime: Int64 = 0
     var unconsumedBytes = 0
     var partialBytes = 0
-    /// What it is charged for unusually long headers.
+    /// The memory charged for unusually long headers.
     var headerBytes = 0
     var progress = ClientProgress()
-    // Unchecked as in HTTP2Connection.swift.
+    // Exclusivity checks are disabled for speed; see HTTP2Connection.swift.
     @exclusivity(unchecked) var reader = MessageReader()
     var pausedInput = PausedInput()
     var request: [UInt8]?
@@ -93,19 +91,19 @@ public final class RPCCall: @unchecked Sendable {
         startNanoseconds = connection.lastReadNanoseconds
     }
 
-    /// How the call ended; nil before its end is decided.
+    /// The call's final status; nil until it is decided.
     public var finalStatus: RPCStatus? { status }
 
-    /// Who makes the call.
+    /// The client that made the call.
     public var peer: PeerInfo { connection.peer }
 
-    /// The place of the call's event loop in its group.
+    /// The index of the call's event loop in its group.
     public var loopIndex: Int { connection.loop.index }
 
-    /// Whether the call can still be answered.
+    /// Whether the call can still send responses.
     public var isOpen: Bool { phase == .open }
 
-    /// Bytes accepted by `send` that HTTP/2 has not taken yet.
+    /// Bytes passed to `send` that have not been written to DATA frames yet.
     public var bufferedBytes: Int { output.byteCount }
 
     /// Queues one message.
@@ -135,21 +133,20 @@ public final class RPCCall: @unchecked Sendable {
 
     /// Ends the call after all queued messages.
     ///
-    /// With a message begun in parts and not completed only a failure is possible, and the client sees a reset
-    /// stream.
+    /// If a message started by `beginMessage` is incomplete, `status` must be an error, and the stream is reset.
     public func finish(_ status: RPCStatus) {
         guard canSend() else { return }
         precondition(partBytesLeft == 0 || status.code != .ok, "a message is incomplete")
         connection.finish(self, status)
     }
 
-    /// Stops delivering a stream's messages, and granting its client more of the window.
+    /// Stops delivering the stream's messages and granting flow-control window to the client.
     public func pauseReceiving() {
         connection.loop.eventLoop.preconditionInEventLoop()
         isPaused = true
     }
 
-    /// Continues both; no message is delivered before this returns.
+    /// Resumes message delivery and window updates; no message is delivered before this returns.
     public func resumeReceiving() {
         connection.loop.eventLoop.preconditionInEventLoop()
         guard isPaused else { return }

@@ -1,4 +1,4 @@
-// RPCHandler.swift: what Transport tells the server about calls.
+// RPCHandler.swift: the callbacks through which Transport delivers gRPC calls to the server.
 // Belongs here: the callbacks and their order. Never here: what a call means.
 // Invariant: every callback comes on the handler's own event loop, one at a time.
 
@@ -6,15 +6,15 @@ public import Calls
 
 /// Why a call ended before the handler finished it.
 public enum CancelReason: Sendable {
-    /// The client reset the stream, or broke the protocol on it.
+    /// The client reset the stream, or violated the protocol on it.
     case reset
     /// The connection is gone.
     case connectionClosed
-    /// The client's deadline passed; what `deadlineStatus` said was sent already.
+    /// The client's deadline passed; the status from `deadlineStatus` has already been sent.
     case deadline
 }
 
-/// Answers the calls of all connections of one event loop.
+/// Handles the gRPC calls of all connections of one event loop.
 ///
 /// Order of calls for one `RPCCall`: `start`, then `received` any number of times, then
 /// `halfClosed` (not for unary methods), then nothing; `canceled` may come at any time between
@@ -27,30 +27,29 @@ public protocol RPCHandler: AnyObject {
     ///
     /// For unary methods this comes once, when the client has also closed its side.
     func received(_ call: RPCCall, _ message: [UInt8])
-    /// What a call ends with when its deadline passes after `start`; before that it is DeadlineExceeded.
+    /// The status for a call whose deadline passes after `start`; before `start` it is always DeadlineExceeded.
     ///
-    /// Some clients repeat a call that ends so while it still has time by their own clocks.
+    /// Some clients retry a call that fails with DeadlineExceeded before their own clock reaches the deadline.
     func deadlineStatus(of call: RPCCall) -> RPCStatus
-    /// The call's final status is decided, by the handler or by Transport; for calls that were started.
+    /// The handler or Transport has set the call's final status; only called after `start`.
     func finished(_ call: RPCCall, _ code: GRPCCode)
-    /// A message of a call that may have several was queued.
+    /// A response message was queued on a streaming call.
     func sent(_ call: RPCCall)
     /// The client will send no more messages.
     func halfClosed(_ call: RPCCall)
-    /// The call is gone and can no longer be answered.
+    /// The call was canceled, and no further responses can be sent.
     func canceled(_ call: RPCCall, _ reason: CancelReason)
     /// `bufferedBytes` fell below the low-water mark after having been above the high-water mark.
     func drained(_ call: RPCCall)
-    /// All callbacks of this turn of the event loop were made; what is sent now leaves in the same
-    /// flush.
+    /// All callbacks of this event loop turn are done; messages sent now still join the turn's flush.
     func endOfTurn()
 }
 
 extension RPCHandler {
-    /// DeadlineExceeded: not every handler does what must not be done twice.
+    /// Returns DeadlineExceeded by default, which is safe for calls that may be retried.
     public func deadlineStatus(of call: RPCCall) -> RPCStatus { .deadlineExceeded }
-    /// Does nothing: not every handler counts.
+    /// Does nothing by default.
     public func finished(_ call: RPCCall, _ code: GRPCCode) {}
-    /// Does nothing: not every handler counts.
+    /// Does nothing by default.
     public func sent(_ call: RPCCall) {}
 }

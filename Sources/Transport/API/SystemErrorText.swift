@@ -1,6 +1,5 @@
-// SystemErrorText.swift: errors of sockets as one plain text.
-// Belongs here: what the operating system said, in its words. Never here: what to do about it
-// (TransportError.swift, PeerDialer.swift).
+// SystemErrorText.swift: formats socket errors as text.
+// Belongs here: the operating system's message. Never here: error handling (TransportError.swift, PeerDialer.swift).
 
 import NIOCore
 
@@ -11,7 +10,7 @@ import NIOCore
 #endif
 
 enum SystemErrorText {
-    /// The system's own words where there are any: NIO's description also names the function that failed.
+    /// The `strerror` text for an `IOError`, without the function name that NIO's description adds.
     static func of(_ error: any Error) -> String {
         guard let error = error as? IOError else { return "\(error)" }
         return String(cString: strerror(error.errnoCode))

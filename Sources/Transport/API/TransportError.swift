@@ -1,8 +1,7 @@
-// TransportError.swift: what can go wrong when listening starts.
-// Belongs here: faults of configuration and of the address. Never here: faults of one connection
-// (TransportEvent.swift).
+// TransportError.swift: errors that prevent a listener from starting.
+// Belongs here: configuration and address errors. Never here: errors of a single connection (TransportEvent.swift).
 
-/// Why a listener could not be made.
+/// The reason why a listener could not be created.
 public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The address could not be bound.
     case bind(address: String, reason: String)
@@ -13,7 +12,7 @@ public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible 
     /// A TLS setting is wrong or contradicts another.
     case tlsSetting(String)
 
-    /// The event loops do not run.
+    /// The event loops are not running.
     case eventLoops(reason: String)
 
     /// One line for the operator.

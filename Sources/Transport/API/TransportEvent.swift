@@ -3,9 +3,9 @@
 
 /// Something an operator may want to know about connections.
 public enum TransportEvent: Equatable, Sendable, CustomStringConvertible {
-    /// A connection was refused because there are as many as are allowed.
+    /// A connection was refused because the connection limit was reached.
     case connectionRefused(peer: String, limit: Int)
-    /// A connection sent nothing, or not all it must, in time.
+    /// A connection timed out in the given phase.
     case connectionTimedOut(peer: String, phase: String)
     /// A TLS handshake failed.
     case handshakeFailed(peer: String, reason: String)
@@ -13,21 +13,21 @@ public enum TransportEvent: Equatable, Sendable, CustomStringConvertible {
     case plainTextOnTLS(peer: String)
     /// A client spoke TLS on a plain-text port.
     case tlsOnPlainText(peer: String)
-    /// The client broke HTTP/2 or HTTP/1.1.
+    /// The client violated the HTTP/2 or HTTP/1.1 protocol.
     case protocolError(peer: String, reason: String)
     /// The client exceeded a rate or keepalive limit and was disconnected.
     case enhanceYourCalm(peer: String, reason: String)
-    /// Calls of a client were ended because it held more memory than any other, and there was too little.
+    /// Memory ran short, and the calls of the client that held the most were canceled.
     case overloaded(peer: String, reason: String)
-    /// Clients with many calls can make no more, because there are too many; this one has most.
+    /// Too many calls are open, so new calls from busy clients are refused; `peer` has the most open calls.
     case callsRefused(peer: String, calls: Int)
-    /// The connection ended with an error of the network.
+    /// The connection failed with a network error.
     case connectionFailed(peer: String, reason: String)
     /// Changed certificate files could not be loaded; the old ones stay in use.
     case certificateReloadFailed(reason: String)
     /// Changed certificate files are in use for new connections.
     case certificatesReloaded(file: String)
-    /// Certificate files can be used, but should be looked at.
+    /// The certificate files are usable, but need the operator's attention.
     case certificateWarning(String)
 
     /// One line for the log.

@@ -1,14 +1,14 @@
-// Certificate.swift: an X.509 certificate in memory, and what it says.
+// Certificate.swift: an X.509 certificate in memory, and its fields.
 // Belongs here: reading names and dates. Never here: signing (CertificateRequest.swift), verifying chains (TLS/).
 
 import COpenSSL
 
-/// A certificate; reading one verifies nothing.
+/// An X.509 certificate; loading it does not verify it.
 package final class Certificate: Sendable {
     // OpenSSL counts references to certificates atomically; nothing here changes one.
     nonisolated(unsafe) let handle: OpaquePointer
 
-    /// Takes over one reference.
+    /// Takes ownership of one reference.
     init(owning handle: OpaquePointer) { self.handle = handle }
 
     deinit { X509_free(handle) }
@@ -30,12 +30,10 @@ package final class Certificate: Sendable {
         return found
     }
 
-    /// The first certificate in a PEM file.
     package static func first(in path: String) throws(TransportError) -> Certificate {
         try all(in: path)[0]
     }
 
-    /// The certificate in PEM form.
     package var pem: String { OpenSSLText.of { PEM_write_bio_X509($0, handle) } }
 
     /// The subject's common name; empty if it has none.
@@ -56,22 +54,21 @@ package final class Certificate: Sendable {
             .map { $0.drop { $0 != ":" }.dropFirst().lowercased() }
     }
 
-    /// The start of its validity, in seconds since 1970.
+    /// The start of the validity period, in seconds since 1970.
     package var notBefore: Int64 { Self.seconds(X509_get0_notBefore(handle)) }
 
-    /// The end of its validity, in seconds since 1970.
+    /// The end of the validity period, in seconds since 1970.
     package var notAfter: Int64 { Self.seconds(X509_get0_notAfter(handle)) }
 
-    /// Whether it is for this host name or IP address.
+    /// Whether the certificate matches this host name or IP address.
     package func isFor(_ host: String) -> Bool { CertificateRules.matches(host, handle) }
 
-    /// Whether this is the certificate of a key.
+    /// Whether the certificate's public key matches `key`.
     package func belongs(to key: PrivateKey) -> Bool {
         defer { ERR_clear_error() }
         return X509_check_private_key(handle, key.handle) == 1
     }
 
-    /// Whether the key of another certificate has signed this one.
     package func isSigned(by issuer: Certificate) -> Bool {
         defer { ERR_clear_error() }
         return X509_verify(handle, X509_get0_pubkey(issuer.handle)) == 1
@@ -86,9 +83,8 @@ package final class Certificate: Sendable {
     }
 }
 
-/// Text that OpenSSL prints.
 enum OpenSSLText {
-    /// What a function writes to a BIO; empty if it fails.
+    /// Returns the text that `write` prints to a memory BIO; empty on failure.
     static func of(_ write: (OpaquePointer) -> Int32) -> String {
         guard let memory = BIO_new(BIO_s_mem()) else { return "" }
         defer { BIO_free(memory) }

@@ -4,15 +4,14 @@
 
 import COpenSSL
 
-/// What a new certificate is to say.
+/// The parameters of a certificate to be issued.
 package struct CertificateRequest {
-    /// What its key may do.
     package enum Purpose {
         /// Sign the certificates of members and clients.
         case ca
-        /// Serve at these hosts, and connect to others.
+        /// Serve TLS under these host names, and connect to other members.
         case member(hosts: [String])
-        /// Connect to members. It names no host, so it cannot pass for a member.
+        /// Connect to members; the certificate names no host, so it cannot impersonate a member.
         case client
     }
 
@@ -22,14 +21,14 @@ package struct CertificateRequest {
     private let backdatedSeconds: Int
 
     /// - Parameters:
-    ///   - commonName: empty for none, so that the certificate is no user's.
-    ///   - backdatedSeconds: how long before now it becomes valid, for clocks that lag.
+    ///   - commonName: empty to omit the name, so that the certificate authenticates no user.
+    ///   - backdatedSeconds: how long before now the validity starts, to tolerate clock skew.
     package init(commonName: String, purpose: Purpose, days: Int, backdatedSeconds: Int) {
         (self.commonName, self.purpose) = (commonName, purpose)
         (self.days, self.backdatedSeconds) = (days, backdatedSeconds)
     }
 
-    /// The certificate of a key, signed by a CA or else by that key.
+    /// Issues a certificate for `key`, signed by `ca`, or self-signed if `ca` is nil.
     package func issue(
         for key: PrivateKey, by ca: (certificate: Certificate, key: PrivateKey)? = nil
     ) throws(TransportError) -> Certificate {
@@ -87,7 +86,7 @@ package struct CertificateRequest {
     private static func add(
         _ kind: Int32, _ value: String, to certificate: OpaquePointer, issuer: OpaquePointer
     ) -> Bool {
-        // A self-signed certificate needs none.
+        // A self-signed certificate needs no authority key identifier.
         if kind == NID_authority_key_identifier, issuer == certificate { return true }
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer, certificate, nil, nil, 0)

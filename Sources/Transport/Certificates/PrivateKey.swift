@@ -1,9 +1,8 @@
 // PrivateKey.swift: the private key of a certificate that Martlet issues.
-// Belongs here: generating, reading and encoding one. Never here: writing files, and who may read them.
+// Belongs here: generating, reading and encoding keys. Never here: writing files, file permissions.
 
 import COpenSSL
 
-/// A private key in memory.
 package final class PrivateKey {
     let handle: OpaquePointer
 
@@ -20,7 +19,7 @@ package final class PrivateKey {
         handle = key
     }
 
-    /// Reads a PEM file; nobody is asked for the password of an encrypted key.
+    /// Reads a PEM file; an encrypted key fails instead of prompting for a password.
     package init(in path: String) throws(TransportError) {
         ERR_clear_error()
         let file = BIO_new_file(path, "r")

@@ -1,7 +1,7 @@
-// SelfSignedCertificate.swift: a key and a certificate that a member makes for itself.
-// Belongs here: making, writing, keeping while valid. Never here: who trusts it (nobody can check it:
-// it encrypts, and proves nothing). Source: etcd's --auto-tls and --peer-auto-tls, which also keep
-// cert.pem and key.pem in a directory fixtures/client or fixtures/peer of the data directory.
+// SelfSignedCertificate.swift: a member's self-generated key and certificate, which encrypt but do not authenticate.
+// Belongs here: generating, storing and reusing them while valid. Never here: trust decisions.
+// Source: etcd's --auto-tls and --peer-auto-tls, which also keep cert.pem and key.pem in fixtures/client or
+// fixtures/peer under the data directory.
 
 import COpenSSL
 
@@ -17,15 +17,15 @@ public struct SelfSignedCertificate: Sendable {
     public let certificateFile: String
     /// The PEM file of its key, which only its owner may read.
     public let keyFile: String
-    /// Whether there was none, or none that was still valid.
+    /// Whether the certificate was just generated because no valid one existed.
     public let isNew: Bool
 
-    /// Takes the certificate of a directory, or makes one there.
+    /// Reuses the valid certificate in `directory`, or generates one there.
     ///
     /// - Parameters:
     ///   - directory: an existing directory, which only its owner may read.
     ///   - hosts: names and IP addresses that the certificate is for.
-    ///   - days: how long a new one is valid.
+    ///   - days: the validity period of a new certificate.
     public init(in directory: String, hosts: [String], days: Int) throws(TransportError) {
         certificateFile = "\(directory)/cert.pem"
         keyFile = "\(directory)/key.pem"
@@ -36,17 +36,17 @@ public struct SelfSignedCertificate: Sendable {
             commonName: "", purpose: .member(hosts: hosts), days: days,
             backdatedSeconds: Self.clockSkewSeconds)
         let certificate = try request.issue(for: key)
-        // The key first: a certificate without its key would be taken for a whole pair.
+        // Write the key first, so that a crash cannot leave a certificate without its key.
         try Self.write(to: keyFile) {
             PEM_write_bio_PrivateKey($0, key.handle, nil, nil, 0, nil, nil)
         }
         try Self.write(to: certificateFile) { PEM_write_bio_X509($0, certificate.handle) }
     }
 
-    /// Clocks of clients may be behind by so many seconds.
+    /// How far clients' clocks may lag.
     private static let clockSkewSeconds = 300
 
-    /// Whether there is a certificate that has not expired, and its key.
+    /// Whether the files hold an unexpired certificate and its matching key.
     private static func isValid(_ file: String, with keyFile: String) -> Bool {
         do throws(TransportError) {
             let certificate = try Certificate.first(in: file)
@@ -57,7 +57,7 @@ public struct SelfSignedCertificate: Sendable {
         }
     }
 
-    /// Writes a whole file, and only then gives it its name.
+    /// Writes a file atomically, through a temporary file and a rename.
     private static func write(
         to path: String, _ encode: (OpaquePointer) -> Int32
     ) throws(TransportError) {

@@ -1,4 +1,4 @@
-// ClientSocket.swift: a blocking connection to a server, plain or with TLS, for commands.
+// ClientSocket.swift: a blocking client connection, with or without TLS, for command-line tools.
 // Belongs here: connecting, the handshake, bytes. Never here: HTTP (GRPCClient.swift), event loops, which never block.
 // Source: socket(7), tcp(7); openssl.org, SSL_connect(3).
 
@@ -11,31 +11,31 @@ public import Calls
     import Musl
 #endif
 
-/// Where a server listens, and how it is known.
+/// A server's address and the TLS settings for connecting to it.
 public struct ClientTarget: Sendable {
-    /// An address or a name; of a Unix socket the path of its file.
+    /// An IP address or host name, or the path of a Unix socket.
     public var host: String
     /// The port; nil for a Unix socket.
     public var port: Int?
     /// Nil for plain text.
     public var tls: ClientTLS?
-    /// Of a proxy: the value of the header Proxy-Authorization.
+    /// The value of the Proxy-Authorization header, if this target is a proxy.
     package var proxyAuthorization: String?
 
-    /// A server in plain text.
+    /// Creates a target.
     public init(host: String, port: Int?, tls: ClientTLS? = nil) {
         self.host = host
         self.port = port
         self.tls = tls
     }
 
-    /// The same as the header `Host` has it: without a port that is the usual one.
+    /// The value of the `Host` header: `authority` without a default port.
     package var hostHeader: String {
         guard port == (tls == nil ? 80 : 443) else { return authority }
         return host.contains(":") ? "[\(host)]" : host
     }
 
-    /// Whether anything listens there.
+    /// Whether a connection to the address succeeds; blocks while trying.
     package var acceptsConnections: Bool {
         do throws(ClientError) {
             _ = try ClientSocket(to: ClientTarget(host: host, port: port))
@@ -47,7 +47,7 @@ public struct ClientTarget: Sendable {
 
     /// The certificate that the server presents, unverified; nil if it does not speak TLS.
     ///
-    /// - Parameter name: what is to be spoken, as ALPN has it.
+    /// - Parameter name: the ALPN protocol name.
     package func servedCertificate(speaking name: String = "h2") -> Certificate? {
         var unverified = tls ?? ClientTLS()
         unverified.skipsVerification = true
@@ -59,39 +59,39 @@ public struct ClientTarget: Sendable {
         }
     }
 
-    /// Host and port as HTTP names them.
+    /// The host and port as an HTTP authority.
     var authority: String {
         guard let port else { return "localhost" }
         return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 }
 
-/// What a command shows, and which servers it believes.
+/// A client's certificate and its settings for verifying servers.
 public struct ClientTLS: Sendable {
-    /// Authorities; empty for those of the system.
+    /// The CA file; empty for the system's CAs.
     public var trustedCAFile = ""
-    /// With `keyFile`, what is shown to the server; empty for nothing.
+    /// The client certificate; empty for none.
     public var certificateFile = ""
     /// The certificate's key.
     public var keyFile = ""
-    /// Whether any certificate of the server will do.
+    /// Whether verification of the server's certificate is skipped.
     public var skipsVerification = false
-    /// Whether the certificate has to be for the host; not so where `trustedCAFile` is the server's own.
+    /// Whether the certificate must match the host name; false if `trustedCAFile` is the server's own certificate.
     public var checksHost = true
 
-    /// The system's authorities, and no certificate.
+    /// Creates settings with the system's CAs and no client certificate.
     public init() {}
 }
 
-/// Why a server could not be asked.
+/// The reason why a request to a server failed.
 public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Nothing can be heard of it.
+    /// The connection could not be established, broke, or timed out.
     case connection(reason: String)
-    /// A file or setting can't be used.
+    /// A TLS file or setting is invalid.
     case tls(TransportError)
-    /// What it says breaks the protocol.
+    /// The server violated the protocol.
     case protocolError(reason: String)
-    /// It refuses the call, or breaks it off.
+    /// The server rejected or aborted the call.
     case refused(RPCStatus)
 
     /// One line for the operator.
@@ -106,21 +106,18 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// An open connection; confined to one thread.
 final class ClientSocket {
-    /// How long connecting, each piece of sending, and each wait for bytes may take, in seconds.
+    /// The timeout for connecting and for each send or receive.
     private static let timeoutSeconds = 5
-    /// A server from which nothing comes is asked by the system whether it is there: after so many seconds, then as
-    /// often again with pauses of as many.
+    /// The idle time before the first TCP keepalive probe, and the interval between probes.
     private static let keepaliveSeconds: Int32 = 10
 
     let descriptor: Int32
     private var context: OpaquePointer?
     private var ssl: OpaquePointer?
 
-    /// Connects.
-    ///
     /// - Parameters:
-    ///   - name: what is spoken over TLS, as ALPN has it.
-    ///   - proxy: who connects in the place of this process; it sees where to, and nothing of TLS.
+    ///   - name: the ALPN protocol name.
+    ///   - proxy: an HTTP proxy; with TLS it opens a tunnel, and sees only the destination.
     init(
         to target: ClientTarget, speaking name: String = "h2", through proxy: ClientTarget? = nil
     ) throws(ClientError) {
@@ -136,7 +133,7 @@ final class ClientSocket {
         close(descriptor)
     }
 
-    /// What the server presented; nil without TLS.
+    /// The certificate that the server presented; nil without TLS.
     var serverCertificate: Certificate? {
         ssl.flatMap { SSL_get1_peer_certificate($0) }.map(Certificate.init(owning:))
     }
@@ -159,7 +156,7 @@ final class ClientSocket {
             next = entry.ai_next
             let descriptor = open(entry.ai_family)
             if connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0 { return descriptor }
-            // The system's word for a limit of time on connecting is "in progress".
+            // A blocking connect reports a timeout as EINPROGRESS.
             reason = errno == EINPROGRESS ? "no response" : String(cString: strerror(errno))
             close(descriptor)
         }
@@ -210,7 +207,7 @@ final class ClientSocket {
 
     // MARK: TLS
 
-    /// Asks a proxy for a connection that it only passes on (RFC 9110, CONNECT).
+    /// Opens a tunnel through a proxy (RFC 9110, CONNECT).
     private func openTunnel(to target: ClientTarget, authorization: String?) throws(ClientError) {
         let authorizationHeader = authorization.map { "Proxy-Authorization: \($0)\r\n" } ?? ""
         let request = Array(
@@ -223,7 +220,7 @@ final class ClientSocket {
             buffer.copyBytes(from: request)
             try write(UnsafeRawBufferPointer(buffer))
         }
-        // Byte by byte, for what follows the end of the answer belongs to TLS.
+        // Read byte by byte, because everything after the proxy's response belongs to TLS.
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
         defer { byte.deallocate() }
         let reader = HTTPResponseReader(method: "CONNECT")
@@ -309,8 +306,7 @@ final class ClientSocket {
         }
     }
 
-    /// Waits for bytes; returns how many came, 0 once the server has closed the connection, and nil if none came for
-    /// `timeoutSeconds`.
+    /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeoutSeconds`.
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(ClientError) -> Int? {
         while true {
             if let ssl {

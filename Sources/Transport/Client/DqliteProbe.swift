@@ -1,17 +1,17 @@
-// DqliteProbe.swift: whether a server is dqlite's.
-// Belongs here: the one question and the head of its answer. Never here: what follows from it.
-// Source: dqlite's wire protocol (dqlite.io/docs). The client says version 1 (u64), then asks who leads: length of the
-// body in words (u32), type 0, schema 0, unused 2, body 8. An answer has the same head, and here type 0 (failure) or 1
-// (a node).
+// DqliteProbe.swift: detects whether a server is dqlite.
+// Belongs here: the probe and its response header. Never here: acting on the result.
+// Source: dqlite's wire protocol (dqlite.io/docs). The client sends version 1 (u64), then a leader request: body length
+// in words (u32), type 0, schema 0, 2 unused bytes, an 8-byte body. The response has the same header layout, with type
+// 0 (failure) or 1 (a node).
 
-/// Asks in dqlite's own protocol.
+/// Probes a server with dqlite's wire protocol.
 public enum DqliteProbe {
     private static let request: [UInt8] =
         [1, 0, 0, 0, 0, 0, 0, 0] + [1, 0, 0, 0, 0, 0, 0, 0] + [UInt8](repeating: 0, count: 8)
     private static let headerBytes = 8
     private static let wordsMax = 1024
 
-    /// Whether what listens there answers as dqlite; false as well if nothing does.
+    /// Whether the server responds like dqlite; false if it does not respond at all.
     public static func isServed(at target: ClientTarget) -> Bool {
         do throws(ClientError) {
             let socket = try ClientSocket(to: target)
@@ -30,7 +30,7 @@ public enum DqliteProbe {
         }
     }
 
-    /// Whether bytes begin as an answer to the question.
+    /// Whether `bytes` start with a plausible dqlite response header.
     static func isResponse(_ bytes: [UInt8]) -> Bool {
         guard bytes.count >= headerBytes else { return false }
         let words = Int(bytes[0]) | Int(bytes[1]) << 8 | Int(bytes[2]) << 16 | Int(bytes[3]) << 24

@@ -1,17 +1,17 @@
-// GRPCClient.swift: calls of a command to a server on one connection, one at a time or pipelined.
-// Belongs here: HTTP/2 as a client, messages, the status. Never here: sockets (ClientSocket.swift), what is asked.
+// GRPCClient.swift: a gRPC client for command-line tools, with sequential or pipelined calls on one connection.
+// Belongs here: client-side HTTP/2, messages, statuses. Never here: sockets (ClientSocket.swift), specific requests.
 // Source: gRPC over HTTP/2; nghttp2.org, client sessions.
 
 import CNGHTTP2
 internal import Calls
 
-/// A client that waits for each answer; confined to one thread.
+/// A blocking gRPC client; confined to one thread.
 public final class GRPCClient {
-    /// What the server may send before it is read: enough for a long way at full speed.
+    /// The flow-control window, large enough for full throughput on a high-latency link.
     private static let windowBytes: Int32 = 8 << 20
     private static let messageBytesMax = 64 << 20
     private static let readBytes = 256 << 10
-    /// After so many waits in which not even a ping was answered the server counts as gone.
+    /// The server is considered dead after this many consecutive read timeouts, despite a ping after each.
     private static let readTimeoutsMax = 3
 
     /// One HTTP/2 stream.
@@ -35,7 +35,7 @@ public final class GRPCClient {
     private var current = OpenCall()
     private var fault: String?
 
-    /// Connects.
+    /// Connects to `target`.
     public init(to target: ClientTarget) throws(ClientError) {
         socket = try ClientSocket(to: target)
         authority = target.port.map { "\(target.host):\($0)" } ?? "localhost"
@@ -66,17 +66,17 @@ public final class GRPCClient {
         buffer.deallocate()
     }
 
-    /// What the server presented; nil without TLS.
+    /// The certificate that the server presented; nil without TLS.
     package var serverCertificate: Certificate? { socket.serverCertificate }
 
-    /// Its socket, which a signal handler may shut down to end a call.
+    /// The socket, which a signal handler may shut down to abort a call.
     package var descriptor: Int32 { socket.descriptor }
 
-    /// Begins a call with its only message; the one before it has to be at its end.
+    /// Starts a call with a single request message; the previous call must have ended.
     ///
     /// - Parameters:
-    ///   - token: what a login gave; empty for none.
-    ///   - timeoutMilliseconds: after which the server ends the call; nil for no limit.
+    ///   - token: the authentication token; empty for none.
+    ///   - timeoutMilliseconds: the deadline that the server enforces; nil for none.
     public func begin(
         _ path: String, _ message: [UInt8], token: String = "", timeoutMilliseconds: Int? = nil
     ) throws(ClientError) {
@@ -128,7 +128,7 @@ public final class GRPCClient {
         return call
     }
 
-    /// The next message of the answer; nil at its end.
+    /// Returns the next response message, or nil at the end of the call.
     ///
     /// - Throws: `refused` if the server ends the call with another status than OK.
     public func next() throws(ClientError) -> [UInt8]? {
@@ -152,11 +152,11 @@ public final class GRPCClient {
         guard taken == count else {
             throw .protocolError(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
         }
-        // Room that was given back has to be told before the server waits for it.
+        // Send window updates now, so that the server does not stall on flow control.
         try flush()
     }
 
-    /// Reads at least one byte; a server that is silent is asked whether it is there.
+    /// Reads at least one byte, pinging the server after each timeout.
     private func read() throws(ClientError) -> Int {
         for _ in 0..<Self.readTimeoutsMax {
             if let count = try socket.read(into: buffer) {
@@ -183,7 +183,7 @@ public final class GRPCClient {
         throw .refused(RPCStatus(code, StatusMessage.decode(fields["grpc-message"] ?? "")))
     }
 
-    /// Sends what it can of the open call, without waiting for the answer.
+    /// Sends all frames that are ready, without waiting for a response.
     package func flush() throws(ClientError) {
         while true {
             var bytes: UnsafePointer<UInt8>?
@@ -220,7 +220,7 @@ public final class GRPCClient {
         }
     }
 
-    // MARK: what nghttp2 calls
+    // MARK: nghttp2 callbacks
 
     private static func takeBody(
         of call: OpenCall, _ buffer: UnsafeMutableRawBufferPointer,

@@ -1,20 +1,19 @@
-// HTTPClient.swift: one plain HTTP request and its answer, for commands and for a member that begins.
-// Belongs here: HTTP/1.1 as a client. Never here: sockets and TLS (ClientSocket.swift), parsing
-// (HTTPResponseReader.swift), what is asked.
-// Source: RFC 9112. Each request has a connection of its own.
+// HTTPClient.swift: blocking HTTP/1.1 requests, for command-line tools and member startup.
+// Belongs here: sending requests. Never here: sockets and TLS (ClientSocket.swift), parsing (HTTPResponseReader.swift).
+// Source: RFC 9112. Each request uses its own connection.
 
-/// Asks a server and waits for the answer.
+/// A blocking HTTP/1.1 client.
 public enum HTTPClient {
-    /// What a server answered.
+    /// A complete HTTP response.
     public struct Response: Sendable {
         /// The status code.
         public var status: Int
         /// The whole body.
         public var body: [UInt8]
-        /// Names in lower case, and values.
+        /// Header names are in lowercase.
         var headers: [(name: String, value: String)]
 
-        /// The value of the first header of a name in lower case.
+        /// The value of the first header with this lowercase name.
         package func header(_ name: String) -> String? {
             headers.first { $0.name == name }?.value
         }
@@ -22,19 +21,18 @@ public enum HTTPClient {
 
     /// As in etcd's discovery client.
     private static let redirectsMax = 10
-    /// Bytes that are sent or read at once.
     private static let chunkBytes = 64 << 10
 
-    /// Sends a request; blocks until its answer is complete.
+    /// Sends a request and blocks until the response is complete.
     ///
     /// - Parameters:
-    ///   - path: path and query, encoded.
-    ///   - headers: those besides host, length and connection.
-    ///   - proxy: who asks in the place of this process; nil for nobody.
-    ///   - followsRedirects: whether the request is repeated where a redirect points; else the redirect is returned.
-    ///   - timeoutsMax: how often nothing may come for `ClientSocket`'s patience: more than once where the server waits.
-    ///   - bytesMax: the largest response; nil for a few MiB.
-    ///   - shouldContinue: asked before each piece of the body, and whenever nothing comes; once it says no this throws.
+    ///   - path: the percent-encoded path and query.
+    ///   - headers: all headers except Host, Content-Length and Connection.
+    ///   - proxy: an HTTP proxy; nil to connect directly.
+    ///   - followsRedirects: whether redirects are followed; otherwise the redirect response is returned.
+    ///   - timeoutsMax: the number of socket read timeouts after which the request fails; raise it for long polls.
+    ///   - bytesMax: the maximum response size; nil for 4 MiB.
+    ///   - shouldContinue: called before each write and each read; returning false makes the request throw.
     public static func request(
         _ target: ClientTarget, _ method: String, _ path: String,
         headers: [(String, String)] = [], body: [UInt8] = [], through proxy: ClientTarget? = nil,
@@ -54,14 +52,14 @@ public enum HTTPClient {
         throw .protocolError(reason: "\(target.authority) redirects more than \(redirectsMax) times")
     }
 
-    /// One request and its response, over a connection of their own.
+    /// Performs one request on a new connection.
     private static func exchange(
         with destination: HTTPDestination, _ method: String, body: [UInt8],
         through proxy: ClientTarget?, timeoutsMax: Int, reader: HTTPResponseReader, _ shouldContinue: () -> Bool
     ) throws(ClientError) -> Response {
         let (target, path) = (destination.target, destination.path)
         let socket = try ClientSocket(to: target, speaking: "http/1.1", through: proxy)
-        // A proxy reads plain requests itself, and has to know where they go.
+        // Without a TLS tunnel, a proxy needs the absolute URL to route the request.
         let requestTarget = proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
         var lines = ["\(method) \(requestTarget) HTTP/1.1", "Host: \(target.hostHeader)"]
         lines += destination.headers.map { "\($0.0): \($0.1)" }
@@ -71,7 +69,7 @@ public enum HTTPClient {
         lines += ["Content-Length: \(body.count)", "Connection: close", "", ""]
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: chunkBytes, alignment: 16)
         defer { buffer.deallocate() }
-        // Who refuses a request may do so, and close, before all of it has come.
+        // A server may respond and close before reading the whole request, so try to read even if sending fails.
         var fault: ClientError?
         do throws(ClientError) {
             for part in [Array(lines.joined(separator: "\r\n").utf8), body] {
@@ -105,7 +103,6 @@ public enum HTTPClient {
         }
     }
 
-    /// Sends bytes a piece at a time.
     private static func send(
         _ bytes: [UInt8], over socket: ClientSocket, by buffer: UnsafeMutableRawBufferPointer,
         _ shouldContinue: () -> Bool

@@ -1,4 +1,4 @@
-// HTTPDestination.swift: where a redirect leads, and what the repeated request may carry there.
+// HTTPDestination.swift: resolves redirects, and decides which credentials the redirected request keeps.
 // Belongs here: resolving Location, the rules for credentials and TLS. Never here: sending (HTTPClient.swift).
 // Source: RFC 9110 section 15.4, RFC 3986 section 5.2. As in etcd's discovery client, method and body never change.
 
@@ -7,12 +7,12 @@ internal import Calls
 /// The parts of a request that a redirect changes.
 struct HTTPDestination {
     var target: ClientTarget
-    /// Path and query, encoded.
+    /// The percent-encoded path and query.
     var path: String
     var headers: [(String, String)]
 
     static let redirectStatuses = [301, 302, 303, 307, 308]
-    /// The only headers that are sent on to another scheme, host or port.
+    /// The only headers that are forwarded to a different scheme, host or port.
     private static let crossOriginHeaders = ["accept", "content-type"]
 
     /// The destination that a `Location` header names.
@@ -45,7 +45,7 @@ struct HTTPDestination {
         if host == target.host.lowercased(), port == target.port, isSecure == (target.tls != nil) {
             return next
         }
-        // The other server sees no client certificate, and has to show a valid one for its name.
+        // A different origin gets no client certificate, and its own certificate is always verified.
         var tls = ClientTLS()
         tls.trustedCAFile = target.tls?.trustedCAFile ?? ""
         next.target = ClientTarget(host: host, port: port, tls: isSecure ? tls : nil)

@@ -8,7 +8,7 @@ import NIOHTTP1
 
 /// Reads the response to one request; confined to one thread.
 final class HTTPResponseReader {
-    /// More than any list of members takes.
+    /// The default limit, larger than any member list.
     static let bytesMax = 4 << 20
 
     private let method: HTTPMethod
@@ -18,7 +18,7 @@ final class HTTPResponseReader {
     private var response: HTTPClient.Response?
     private var byteCount = 0
 
-    /// - Parameter method: that of the request; responses to HEAD and CONNECT have no body.
+    /// - Parameter method: the request's method; responses to HEAD and CONNECT have no body.
     init(method: String, bytesMax: Int? = nil) {
         self.bytesMax = bytesMax ?? Self.bytesMax
         self.method = HTTPMethod(rawValue: method)
@@ -29,7 +29,7 @@ final class HTTPResponseReader {
     /// Whether any byte has arrived.
     var hasBegun: Bool { byteCount > 0 }
 
-    /// Takes the next bytes; returns the final response once it is complete.
+    /// Parses more bytes; returns the final response once it is complete.
     func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Response? {
         byteCount += bytes.count
         guard byteCount <= bytesMax else {
@@ -37,7 +37,7 @@ final class HTTPResponseReader {
         }
         var rest = bytes[...]
         while !rest.isEmpty {
-            // A head is fed line by line, so that an interim response ends where a piece ends.
+            // Feed headers line by line, so that no chunk extends past the end of an interim (1xx) response.
             let lineEnd = response == nil ? rest.firstIndex(of: UInt8(ascii: "\n")) : nil
             let chunk = rest[..<(lineEnd.map { $0 + 1 } ?? rest.endIndex)]
             rest = rest[chunk.endIndex...]
@@ -47,7 +47,7 @@ final class HTTPResponseReader {
         return nil
     }
 
-    /// Takes the end of the connection, which completes a response that has no length.
+    /// Handles EOF, which completes a response that has no declared length.
     func end() throws(ClientError) -> HTTPClient.Response {
         guard let complete = try parse({ $0.fireChannelInactive() }) else { throw Self.truncated }
         return complete
@@ -64,7 +64,7 @@ final class HTTPResponseReader {
             while let part = try channel.readInbound(as: HTTPClientResponsePart.self) {
                 switch part {
                 case .head(let head) where head.status.code / 100 == 1 && head.status.code != 101:
-                    // A parser takes nothing more after "HTTP/1.0 100" or "Connection: close".
+                    // Start a new parser: NIO's stops accepting input after "HTTP/1.0 100" or "Connection: close".
                     closeChannel()
                     return nil
                 case .head(let head):
@@ -94,7 +94,7 @@ final class HTTPResponseReader {
     }
 
     private func closeChannel() {
-        // The parser keeps itself alive until its pipeline is taken down.
+        // The parser is in a reference cycle until its pipeline is torn down.
         channel?.close(promise: nil)
         channel?.embeddedEventLoop.run()
         channel = nil

@@ -1,5 +1,5 @@
-// Bytes.swift: comparing and reading bytes that belong to someone else.
-// Belongs here: small helpers over raw buffers. Never here: anything that keeps them.
+// Bytes.swift: compares and decodes borrowed bytes.
+// Belongs here: small helpers for raw buffers. Never here: anything that retains a buffer.
 
 #if canImport(Glibc)
     import Glibc
@@ -7,7 +7,6 @@
     import Musl
 #endif
 
-/// Whether two buffers hold the same bytes.
 @inline(__always)
 func equalBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
     guard left.count == right.count else { return false }
@@ -16,28 +15,26 @@ func equalBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer)
 }
 
 extension UnsafeRawBufferPointer {
-    /// Whether the bytes are exactly this text.
     @inline(__always)
     func equals(_ text: StaticString) -> Bool {
         equalBytes(
             self, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    /// Whether the bytes begin with this text.
     @inline(__always)
     func begins(with text: StaticString) -> Bool {
         guard count >= text.utf8CodeUnitCount else { return false }
         return UnsafeRawBufferPointer(rebasing: self[..<text.utf8CodeUnitCount]).equals(text)
     }
 
-    /// The bytes as text, with the replacement character for what is not UTF-8.
+    /// The bytes as text, with invalid UTF-8 replaced by U+FFFD.
     var text: String {
         String(decoding: self, as: UTF8.self)
     }
 
-    /// The bytes as text, or nil where they are not UTF-8.
+    /// The bytes as text; nil if they are not valid UTF-8.
     var validText: String? {
-        // For each request, the library's check would take half as long as all other work on its headers.
+        // ASCII fast path: `String(validating:)` would add 50% to the cost of processing a request's headers.
         allSatisfy { $0 < 0x80 } ? text : String(validating: self, as: UTF8.self)
     }
 
@@ -50,7 +47,7 @@ extension UnsafeRawBufferPointer {
     var isFieldValue: Bool {
         var offset = 0
         while count - offset >= 8 {
-            // The top bit of each byte that is below 14, which few are: a look at eight of them at once.
+            // Skip eight bytes at a time until one is below 14, a range that includes NUL, LF and CR.
             let bytes = loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             let low = (bytes &- 0x0E0E_0E0E_0E0E_0E0E) & ~bytes & 0x8080_8080_8080_8080
             if low != 0 { break }

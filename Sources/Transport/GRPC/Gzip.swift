@@ -1,24 +1,23 @@
-// Gzip.swift: messages that are compressed, and back.
-// Belongs here: zlib. Never here: who compresses (HTTP2/), what a damaged message is answered with.
-// Source: gRPC over HTTP/2, "Message-Encoding"; RFC 1952. Reasons as Go's, which etcd's clients know.
+// Gzip.swift: gzip compression and decompression of gRPC messages.
+// Belongs here: zlib calls. Never here: when to compress, or the status for a corrupt message (HTTP2/).
+// Source: gRPC over HTTP/2, "Message-Encoding"; RFC 1952. Error texts match Go's, which etcd's clients expect.
 
 internal import CZlib
 
 package enum Gzip {
-    /// What compressed bytes are.
     package enum DecompressResult: Equatable {
         case message([UInt8])
-        /// More than allowed: the size that the bytes claim, or up to where they were read.
+        /// The message exceeds the limit; the value is the size in the gzip trailer, or the limit plus 1.
         case tooLarge(Int)
         case corrupt(String)
     }
 
-    /// The bytes of a header and a trailer, which tells the size at its end.
+    /// The size of the gzip header plus the trailer, which ends with the uncompressed size.
     private static let frameBytes = 18
-    /// Asks zlib for gzip's header and trailer, with the greatest window.
+    /// Selects zlib's gzip format with the maximum window size.
     private static let windowBits = MAX_WBITS + 16
 
-    /// The message compressed; nil if that does not make it smaller, or takes too long for an event loop.
+    /// Compresses a message; nil if that saves nothing, or if the message is too large to compress on an event loop.
     static func compress(_ message: [UInt8]) -> [UInt8]? {
         guard message.count > frameBytes, message.count <= Limits.compressibleBytesMax else {
             return nil
@@ -42,7 +41,7 @@ package enum Gzip {
         return compressed.isEmpty ? nil : compressed
     }
 
-    /// The message in compressed bytes, of which no more than `bytesMax` is unpacked.
+    /// Decompresses a message, stopping once the output exceeds `bytesMax`.
     package static func decompress(_ bytes: [UInt8], bytesMax: Int) -> DecompressResult {
         guard !bytes.isEmpty else { return .message([]) }
         guard bytes.count >= frameBytes else { return .corrupt("unexpected EOF") }
@@ -77,7 +76,7 @@ package enum Gzip {
             switch code {
             case Z_OK: continue
             case Z_STREAM_END where stream.avail_in == 0: return .message(message)
-            // One compressed file may follow another.
+            // A gzip stream may consist of several concatenated members.
             case Z_STREAM_END: inflateReset(&stream)
             case Z_BUF_ERROR: return .corrupt("unexpected EOF")
             default:

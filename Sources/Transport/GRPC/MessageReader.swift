@@ -1,17 +1,15 @@
-// MessageReader.swift: cuts the bytes of a request stream into messages.
-// Belongs here: the 5-byte prefix and the bytes after it. Never here: what a broken message is
-// answered with. Source: gRPC over HTTP/2, "Length-Prefixed-Message". Invariant: memory grows only
-// with bytes that arrived.
+// MessageReader.swift: splits the bytes of a gRPC stream into messages.
+// Belongs here: the 5-byte prefix and the message body. Never here: the status for a malformed message (HTTP2/).
+// Source: gRPC over HTTP/2, "Length-Prefixed-Message". Invariant: memory grows only with bytes that have arrived.
 
 package struct MessageReader {
-    /// What the bytes so far make.
     package enum Outcome: Equatable {
         case needsMore
         case message([UInt8])
-        /// A whole message that is compressed.
+        /// A complete message that is still compressed.
         case compressed([UInt8])
         case tooLarge(Int)
-        /// A compressed message where the client has named no encoding.
+        /// A message has the compressed flag, but the client declared no encoding.
         case unexpectedCompression
         case badFlag(UInt8)
     }
@@ -29,9 +27,7 @@ package struct MessageReader {
     /// Whether the stream may end here.
     var isBetweenMessages: Bool { prefixCount == 0 }
 
-    /// Takes bytes from the front of `bytes` until a message is complete or they are used up.
-    ///
-    /// - Parameter allowsCompressed: whether messages may be compressed.
+    /// Consumes `bytes` from the front until a message is complete or the input is exhausted.
     package mutating func next(
         _ bytes: inout UnsafeRawBufferPointer, bytesMax: Int, allowsCompressed: Bool = false
     ) -> Outcome {
@@ -52,7 +48,7 @@ package struct MessageReader {
         bytes = UnsafeRawBufferPointer(rebasing: bytes.dropFirst(taken))
         if partial.isEmpty && taken == length { return complete([UInt8](chunk)) }
         if partial.count + taken > partial.capacity {
-            // It doubles, but not beyond the message, which keeps the allocation.
+            // Double the capacity, but not beyond the message's length, because the message keeps this allocation.
             partial.reserveCapacity(
                 min(length, max(2 * (partial.count + taken), Limits.messageReserveBytesMax)))
         }

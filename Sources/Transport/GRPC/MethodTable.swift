@@ -1,8 +1,7 @@
-// MethodTable.swift: finds the method of a `:path` without making a string.
-// Belongs here: the lookup. Never here: what an unknown path is answered with
-// (GRPC/UnknownMethod.swift). Open addressing over a power of two at most a quarter full; the hash
-// takes the length and the last 8 bytes, because paths of one service differ at the end. All paths
-// lie in one array, so a lookup touches no reference counts but the table's own.
+// MethodTable.swift: looks up the method for a `:path` without allocating a string.
+// Belongs here: the lookup. Never here: the status for an unknown path (UnknownMethod.swift).
+// The table uses open addressing and is at most a quarter full. The hash covers the length and the last 8 bytes, where
+// the paths of one service differ. All paths share one array, so a lookup causes no per-path reference counting.
 
 internal import Calls
 
@@ -11,7 +10,7 @@ package final class MethodTable: Sendable {
     private struct Slot {
         var offset = 0
         var count = 0
-        /// The method's place in the server's list; -1 in an empty slot.
+        /// The method's index in the server's list; -1 in an empty slot.
         var index = -1
     }
 
@@ -20,7 +19,7 @@ package final class MethodTable: Sendable {
 
     let kinds: [RPCKind]
     let areLongLived: [Bool]
-    /// The service names, for the text that tells an unknown service from an unknown method.
+    /// The service names, so that errors can distinguish an unknown service from an unknown method.
     let services: Set<String>
     private let slots: [Slot]
     private let mask: Int

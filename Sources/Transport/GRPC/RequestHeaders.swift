@@ -1,6 +1,6 @@
-// RequestHeaders.swift: one block of request headers, as far as anyone will ask for it.
-// Belongs here: recognising names by their bytes. Never here: what a bad block is answered with.
-// No strings for a proper call of a known method, except metadata values the services read.
+// RequestHeaders.swift: parses the fields that the server needs from one block of request headers.
+// Belongs here: matching header names as bytes. Never here: the response to invalid headers (HTTP2/).
+// A valid call of a known method allocates no strings, except for the metadata values that services read.
 // Source: gRPC over HTTP/2, "Requests"; Rules.md G10, G11.
 
 internal import Calls
@@ -9,12 +9,12 @@ struct RequestHeaders {
     enum ContentType {
         case absent
         case grpc
-        /// Begins with application/grpc but is no gRPC content type.
+        /// Starts with application/grpc, but is not a valid gRPC content type.
         case badGRPC
         case other
     }
 
-    /// What a proper call of a known method does not have.
+    /// Fields that are needed only for plain HTTP requests and for invalid or unusual calls.
     final class Extras {
         /// The HTTP method when it is not POST.
         var method = ""
@@ -33,7 +33,7 @@ struct RequestHeaders {
     var contentType = ContentType.absent
     var timeoutNanoseconds: UInt64?
     var byteCount = 0
-    /// Whether the client's messages may be compressed, which it then wants of the answers, too.
+    /// Whether the client declared gzip encoding, in which case responses are compressed too.
     var isGzipped = false
     var metadata = CallMetadata()
     private(set) var extrasOrNil: Extras?
@@ -41,7 +41,7 @@ struct RequestHeaders {
     private var hasRegular = false
     private var isInvalid = false
 
-    /// Whether the block is no HTTP/2 request (RFC 9113 section 8.2 and 8.3).
+    /// Whether the headers are not a valid HTTP/2 request (RFC 9113 section 8.2 and 8.3).
     var isMalformed: Bool { isInvalid || !pseudo.isSuperset(of: .required) }
 
     private struct PseudoHeaders: OptionSet {
@@ -53,7 +53,7 @@ struct RequestHeaders {
         static let required: PseudoHeaders = [.method, .path, .scheme]
     }
 
-    /// What is unusual about the request; made when it is asked for.
+    /// Allocated on first access.
     var extras: Extras {
         mutating get {
             if let extrasOrNil { return extrasOrNil }

@@ -1,5 +1,5 @@
-// SendQueue.swift: the bytes of a call on their way out, as chunks that are not copied until they
-// are framed. Belongs here: message prefixes and order. Never here: windows and frames (HTTP2).
+// SendQueue.swift: a call's outgoing bytes, kept as chunks that are not copied until they are framed.
+// Belongs here: message prefixes and ordering. Never here: flow control and frames (HTTP2/).
 // Invariant: `byteCount` is the sum of all prefixes and bytes not written yet.
 
 import DequeModule
@@ -8,8 +8,7 @@ import NIOCore
 struct SendQueue {
     private struct Chunk {
         var bytes: [UInt8]
-        /// The five bytes before `bytes`, as a number: whether they are compressed, and the message's length; nil for
-        /// a later part of a message.
+        /// The 5-byte gRPC prefix (compressed flag and length) as an integer; nil if the chunk starts no message.
         var prefix: Int?
     }
 
@@ -17,7 +16,7 @@ struct SendQueue {
     private var current: Chunk?
     private var offset = 0
     private var waiting = Deque<Chunk>()
-    /// Whether more chunks have waited than there is to be room for later.
+    /// Whether `waiting` has grown so large that its storage should be freed once it is empty.
     private var isOversized = false
 
     /// The written bytes that are still in memory, because their chunk is freed only as a whole.
@@ -60,7 +59,6 @@ struct SendQueue {
         }
     }
 
-    /// Forgets everything.
     mutating func removeAll() {
         byteCount = 0
         current = nil

@@ -1,9 +1,9 @@
-// StatusMessage.swift: a status text as the grpc-message header carries it.
-// Belongs here: percent-encoding, both ways. Never here: which texts there are.
+// StatusMessage.swift: the encoding of the grpc-message header.
+// Belongs here: percent-encoding and decoding. Never here: the status texts themselves.
 // Source: gRPC over HTTP/2, "Status-Message": bytes 0x20...0x7E except % stand for themselves.
 
 package enum StatusMessage {
-    /// The percent-encoded text, cut to `Limits.statusMessageBytesMax` between characters.
+    /// Percent-encodes a message, truncating it to `Limits.statusMessageBytesMax` at a Unicode scalar boundary.
     static func encode(_ message: String) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(message.utf8.count)
@@ -24,7 +24,7 @@ package enum StatusMessage {
         return bytes
     }
 
-    /// The text of a header; what is not encoded as it should be stands for itself.
+    /// Decodes a header value; invalid escapes are kept literally.
     package static func decode(_ header: String) -> String {
         var bytes: [UInt8] = []
         var rest = Array(header.utf8)[...]

@@ -1,7 +1,6 @@
 // Timeout.swift: the grpc-timeout header.
-// Belongs here: parsing. Never here: what happens when it passes
-// (HTTP2/HTTP2Connection+Limits.swift). Source: gRPC over HTTP/2, "Timeout": at most 8 digits
-// and one of H M S m u n.
+// Belongs here: parsing. Never here: enforcing deadlines (HTTP2/HTTP2Connection+Limits.swift).
+// Source: gRPC over HTTP/2, "Timeout": at most 8 digits and one of H M S m u n.
 
 /// The grpc-timeout header.
 public enum Timeout {

@@ -1,10 +1,9 @@
 // UnknownMethod.swift: the status for a path that names no method.
-// Belongs here: the three texts. Source: the behaviour of grpc-go servers (Rules.md G16).
+// Belongs here: the three error texts. Source: the behavior of grpc-go servers (Rules.md G16).
 
 internal import Calls
 
 enum UnknownMethod {
-    /// The status of a call to `path`, given the registered services.
     static func status(path: String, services: Set<String>) -> RPCStatus {
         guard path.first == "/", let slash = path.dropFirst().lastIndex(of: "/") else {
             return RPCStatus(.unimplemented, "malformed method name: \"\(path)\"")

@@ -1,8 +1,8 @@
-// HTTP1Handler.swift: HTTP/1.1 requests and answers of one connection.
-// Belongs here: collecting a bounded request, their order, keep-alive, idle ones. Never here: parsing (NIOHTTP1),
-// how an answer is written down (HTTP1Response.swift).
-// A request is looked at once the answer to the one before is written: so answers never nest, and a client that does
-// not read has one of them at most. While any waits behind it, nothing more is parsed (RequestIntake.swift), or read.
+// HTTP1Handler.swift: the HTTP/1.1 requests and responses of one connection.
+// Belongs here: buffering a bounded request, request ordering, keep-alive, idle timeouts. Never here: parsing
+// (NIOHTTP1), response encoding (HTTP1Response.swift).
+// A request is processed only after the previous response is written, so a client that does not read has at most one
+// response buffered. While a pipelined request waits, nothing more is parsed (RequestIntake.swift) or read.
 
 internal import Calls
 import NIOCore
@@ -14,7 +14,6 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     typealias OutboundIn = Never
     typealias OutboundOut = ByteBuffer
 
-    /// What the parser says.
     private enum ParserEvent {
         case part(HTTPServerRequestPart)
         case fault(HTTPParserError)
@@ -30,56 +29,54 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         didSet { loop.pendingResponses += state.pendingResponses - oldValue.pendingResponses }
     }
     private var isDraining = false
-    /// The client sends no more, and reads what it is answered.
+    /// Whether the client has closed its sending side; it may still read responses.
     private var isHalfClosed = false
 
-    // MARK: the request that is arriving, or is being answered
+    // MARK: the current request
 
-    /// Nil unless it is arriving.
+    /// The request being received; nil once it is complete.
     private var request: HTTPRequest?
-    /// The bytes of its body, as the loop counts them.
+    /// The size of the body received so far, which is counted in `loop.partialBytes`.
     private var heldBytes = 0 {
         didSet {
             loop.partialBytes += heldBytes - oldValue
             account.incomingBytes = heldBytes
         }
     }
-    /// Whether the connection goes on behind its answer.
+    /// Whether the connection stays open after the response.
     private var keepsAlive = true
     private var isHead = false
-    /// Whether its client knows answers in chunks.
+    /// Whether the client supports chunked transfer encoding.
     private var supportsChunked = true
-    /// The answer to a request for a WebSocket.
+    /// The response headers for an accepted WebSocket upgrade.
     private var handshake: HTTPHeaders?
-    /// It asks for another protocol.
-    ///
-    /// NIO's parser takes nothing as HTTP that follows it, whatever the answer.
+    /// Whether the request asks for a protocol upgrade; NIO parses no HTTP after it, even if the upgrade is declined.
     private var isLastRequest = false
-    /// The last request has come to its end: what follows has no meaning, and is not read.
+    /// Whether an upgrade request has been fully received, after which this handler reads nothing more.
     private var isInputDone = false
-    /// It was refused while it arrived: the rest is read, and ignored, before the connection is closed.
+    /// Whether the request was rejected midway, and its remainder must be read and discarded before closing.
     ///
-    /// Closing a socket with unread input resets the connection, and the client may lose the answer.
+    /// Closing a socket with unread input resets the connection, and the client may lose the response.
     private var awaitsEnd = false
-    /// The parser has given up within headers that are too long: the rest is read for a while, for the same reason.
+    /// Whether the headers were too long; input is discarded for a while so that the client gets the response.
     private var dropsHeaders = false
 
-    // MARK: its answer
+    // MARK: the current response
 
-    /// The answer that the handler gives in parts, while it does.
+    /// The streamed response in progress, if any.
     private var stream: HTTPStream?
-    /// The answer is given, and the channel has not written it to its end.
+    /// Whether the end of the response has been passed to the channel but not yet written to the socket.
     private var isWritePending = false {
         didSet { loop.pendingResponses += (isWritePending ? 1 : 0) - (oldValue ? 1 : 0) }
     }
-    /// The bytes of it that no other promise accounts for.
+    /// The bytes of a non-streamed response that are charged to `account` until the write completes.
     private var unwrittenBytes = 0
     private var isFlushScheduled = false
 
-    // MARK: what waits
+    // MARK: pipelined input
 
     private let intake: RequestIntake
-    /// What was parsed behind the request that is being answered: of the next one at most.
+    /// Parser events that wait for the current response to finish; they belong to at most one request.
     private var queued = CircularBuffer<ParserEvent>(initialCapacity: 0)
     private var isReadWanted = false
     private let timer: IdleTimer
@@ -134,24 +131,24 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
             closeIfDone(context.channel)
             return
         }
-        // The parser has had its say about a request without an end.
+        // By now the parser has reported any truncated request.
         if event as? ChannelEvent == .inputClosed { closeIfDone(context.channel) }
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// Closes a connection that has no more calls, or may have none, once it has nothing to say.
+    /// Closes a draining or half-closed connection once its last response is written.
     private func closeIfDone(_ channel: any Channel) {
         guard isDraining || isHalfClosed && queued.isEmpty && intake.isEmpty, !isWritePending,
             case .idle = state
         else { return }
-        // A request that waits is not begun any more.
+        // Requests that are still queued are dropped.
         state = .closing
         channel.closeInNextTask()
     }
 
-    /// The client sends no more: what it has sent is answered, but nothing waits for it that may have no end.
+    /// Handles a half-close: requests already sent still get responses, but unbounded streams must end.
     ///
-    /// It may be gone altogether, and only a write that fails would tell.
+    /// The client may have disconnected entirely, which only a failed write would reveal.
     func clientHalfClosed() {
         isHalfClosed = true
         if let stream { loop.http.halfClosed(stream) }
@@ -163,7 +160,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The parser has given up before: what it met is answered, or will be, and the rest has no meaning.
+        // A follow-up to an earlier parser error, which has its own response.
         if error is ByteToMessageDecoderError { return }
         guard let fault = error as? HTTPParserError else {
             loop.reportFailure(
@@ -180,7 +177,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
 
     // MARK: requests
 
-    /// Whether what comes belongs to the next request, or to none.
+    /// Whether parser events can be processed now, because no earlier response is outstanding.
     private var isReady: Bool {
         switch state {
         case .idle: !isWritePending
@@ -189,15 +186,15 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
 
-    /// Whether a request that comes now is looked at now.
+    /// Whether `RequestIntake` may pass more bytes to the parser.
     var acceptsInput: Bool { isReady && queued.isEmpty && context != nil }
 
-    /// Whether nothing that comes has a meaning any more.
+    /// Whether the connection is closing and ignores all further input.
     var discardsInput: Bool {
         if case .closing = state { !awaitsEnd } else { false }
     }
 
-    /// How much of what comes belongs to the request that is arriving, if its client has said so.
+    /// The body bytes still expected for the current request; nil if none, or without a Content-Length.
     var remainingBodyBytes: Int? {
         guard let length = request?.header("content-length"), let count = Int(length),
             count > heldBytes
@@ -221,7 +218,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
 
-    /// Looks at the next request that came behind the last, in a task of its own, for the channel is still at work.
+    /// Processes the next pipelined request in a separate task, because the channel is still inside its write.
     private func processQueued() {
         loop.eventLoop.execute { [self] in
             while isReady, let next = queued.popFirst() {
@@ -235,7 +232,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
 
-    /// Reads from the connection again, if nothing waits any more.
+    /// Issues a postponed read, if no pipelined input is left.
     func resumeReading() {
         if isReadWanted, let context { read(context: context) }
     }
@@ -275,13 +272,13 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         heldBytes = count
     }
 
-    /// Answers a request of which more is to come, as the last one.
+    /// Rejects a partly received request; the connection closes after the rest has arrived.
     private func refuse(_ response: HTTPResponse) {
         awaitsEnd = true
         writeLast(response)
     }
 
-    /// Answers what is no request.
+    /// Responds to malformed input and closes the connection.
     private func refuse(_ fault: HTTPParserError) {
         loop.reportFailure(.protocolError(peer: peer.address, reason: "HTTP/1.1: \(fault)"))
         if case .closing = state {
@@ -347,7 +344,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
                 guard !isDraining, !isHalfClosed else { return channel.closeInNextTask() }
                 try upgrade.finish(request, from: self, on: channel)
             } catch {
-                // The pipeline is gone already.
+                // The pipeline has already been torn down.
                 channel.close(promise: nil)
             }
         }
@@ -355,18 +352,18 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
             wrapOutboundOut(ByteBuffer(switchingTo: handshake)), promise: written)
     }
 
-    // MARK: answers
+    // MARK: responses
 
     private func completeRequest(_ response: HTTPResponse) {
         guard case .handling = state else { return }
         write(response)
     }
 
-    /// Writes an answer in whole, as one piece.
+    /// Writes a complete response as one buffer.
     private func write(_ response: HTTPResponse) {
         let isLast = !keepsAlive || isDraining
         var response = response
-        // Without it clients of HTTP/1.0 wait for the end of the connection.
+        // Without this header, HTTP/1.0 clients wait for the connection to close.
         if !supportsChunked, !isLast { response.headers.append(("connection", "keep-alive")) }
         let count = isHead ? 0 : response.body.count
         var bytes = ByteBuffer(
@@ -378,9 +375,9 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         write(end: bytes, isLast: isLast, byteCount: count)
     }
 
-    /// Writes the end of an answer, behind which the next request may be looked at.
+    /// Writes the final bytes of a response, after which the next request may be processed.
     ///
-    /// - Parameter byteCount: what counts of it as held for the client, if that does not take it at once.
+    /// - Parameter byteCount: the bytes to charge to `account` if the write does not complete immediately.
     private func write(end bytes: ByteBuffer, isLast: Bool, byteCount: Int = 0) {
         guard let context else { return }
         state = isLast ? .closing : .idle
@@ -418,11 +415,11 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
 
-    // MARK: time
+    // MARK: timeouts
 
     private func timedOut() {
         if isWritePending {
-            // A long answer may take long to read.
+            // Keep waiting while the client reads a large response at a reasonable rate.
             if account.bufferedBytes > 0, !account.isSlow(at: loop.nowNanoseconds) {
                 return timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
             }
@@ -448,7 +445,7 @@ extension HTTP1Handler: HTTPStreamSink {
 
     func begin(_ response: HTTPResponse) {
         guard let context, case .handling = state else { return }
-        // Without chunks the end of the connection is the end of the answer.
+        // Without chunked encoding, closing the connection marks the end of the response.
         if !supportsChunked || isDraining { keepsAlive = false }
         state = .streaming
         let head = ByteBuffer(
@@ -472,7 +469,7 @@ extension HTTP1Handler: HTTPStreamSink {
         flushLater()
     }
 
-    /// Many small parts of one turn leave in one write.
+    /// Defers the flush, so that the small writes of one turn share a system call.
     private func flushLater() {
         guard !isFlushScheduled else { return }
         isFlushScheduled = true

@@ -1,6 +1,6 @@
 // HTTP1Pipeline.swift: the handlers of an HTTP/1.1 connection, which may become a WebSocket.
-// Belongs here: their order, the handshake. Never here: what is answered.
-// Any request may make its connection a WebSocket, for proxies use one for many requests.
+// Belongs here: the handler order, the upgrade handshake. Never here: response contents.
+// Any request, not only the first, may upgrade to a WebSocket, because proxies reuse connections.
 
 internal import Calls
 import NIOCore
@@ -15,10 +15,10 @@ struct HTTP1Pipeline: Sendable {
     func install(on channel: any Channel) throws {
         var parserLimits = NIOHTTPDecoderLimitConfiguration()
         parserLimits.maxHeaderListSize = limits.headerListBytesMax
-        // What comes behind the request for a WebSocket is its first frame.
+        // Forward the bytes after an upgrade request: they are the first WebSocket frames.
         let decoder = HTTPRequestDecoder(
             leftOverBytesStrategy: .forwardBytes, limitConfiguration: parserLimits)
-        // Above its bound it fails, and `HTTP1Handler` closes the connection.
+        // The parser fails above this buffer size, which closes the connection.
         let parser = ByteToMessageHandler(decoder, maximumBufferSize: Limits.unparsedBytesMax)
         let intake = RequestIntake(loop: loop, peer: peer)
         let handler = HTTP1Handler(
@@ -34,15 +34,13 @@ struct HTTP1Pipeline: Sendable {
     }
 }
 
-/// How the connection of one handler becomes a WebSocket.
+/// Upgrades an HTTP/1.1 connection to a WebSocket.
 struct HTTPUpgrade {
     fileprivate let pipeline: HTTP1Pipeline
     fileprivate let intake: RequestIntake
     fileprivate let parser: any RemovableChannelHandler
 
-    /// The headers of the answer to a request for a WebSocket; nil if it is to be answered as any other.
-    ///
-    /// The handshake is NIO's.
+    /// The handshake response headers, built by NIO; nil if the request is not an accepted WebSocket upgrade.
     func headers(for head: HTTPRequestHead, on channel: any Channel) -> HTTPHeaders? {
         guard
             head.headers[canonicalForm: "upgrade"].contains(where: {
@@ -57,14 +55,14 @@ struct HTTPUpgrade {
             },
             upgradePipelineHandler: { channel, _ in channel.eventLoop.makeSucceededVoidFuture() })
         var headers: HTTPHeaders?
-        // Nothing in it waits: the answer is there at once.
+        // The future is already complete, so the callback runs synchronously.
         handshake.buildUpgradeResponse(
             channel: channel, upgradeRequest: head, initialResponseHeaders: [:]
         ).assumeIsolated().whenSuccess { headers = $0 }
         return headers
     }
 
-    /// Exchanges the handlers, once the client has the answer; NIO's would hold a frame without bounds.
+    /// Installs the WebSocket handlers after the handshake is written; NIO's own would buffer a frame without limit.
     func finish(
         _ request: HTTPRequest, from previous: HTTP1Handler, on channel: any Channel
     ) throws {
@@ -72,23 +70,23 @@ struct HTTPUpgrade {
             request: request, limits: pipeline.limits, account: pipeline.account(channel))
         let decoder = WebSocketDecoder(
             frameBytesMax: pipeline.limits.httpBodyBytesMax, handler: handler)
-        // It says in frames of its own that nothing more comes.
+        // WebSocket signals the end of input with a close frame, not a half-close.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
         let handlers = channel.pipeline.syncOperations
         handlers.removeHandler(previous, promise: nil)
         try handlers.addHandler(WebSocketFrameEncoder())
         try handlers.addHandler(ByteToMessageHandler(decoder))
         try handlers.addHandler(handler)
-        // They pass on what they hold as they go.
+        // On removal, both handlers forward their buffered bytes to the WebSocket decoder.
         handlers.removeHandler(intake, promise: nil)
         handlers.removeHandler(parser, promise: nil)
     }
 }
 
 extension HTTPRequestHead {
-    /// The answer to a page that names its token as a protocol: `Sec-WebSocket-Protocol: Bearer, TOKEN`.
+    /// Selects the subprotocol for a browser that sends its token as `Sec-WebSocket-Protocol: Bearer, TOKEN`.
     ///
-    /// Browsers give up a connection for which none of the protocols is chosen that they named.
+    /// Browsers close the connection unless the server selects one of the offered subprotocols.
     fileprivate var chosenProtocol: HTTPHeaders {
         let first = headers["sec-websocket-protocol"].first?.prefix { $0 != "," }
         return first == "Bearer" ? ["Sec-WebSocket-Protocol": "Bearer"] : [:]

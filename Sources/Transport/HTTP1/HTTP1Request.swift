@@ -1,5 +1,5 @@
-// HTTP1Request.swift: a request as NIO's parser gives it.
-// Belongs here: its fields, what it asks of the connection. Never here: its target (HTTPTarget.swift), its body.
+// HTTP1Request.swift: converts NIO's request head to an `HTTPRequest`.
+// Belongs here: the fields, and detecting upgrades. Never here: the request target (HTTPTarget.swift), the body.
 
 internal import Calls
 import NIOHTTP1
@@ -11,9 +11,7 @@ extension HTTPRequest {
             headers: head.headers.map { ($0.name.lowercased(), $0.value) }, body: [], peer: peer)
     }
 
-    /// Whether the client wants to go on with another protocol, as NIO's parser judges it.
-    ///
-    /// To the parser `Proxy-Connection` is the same as `Connection`.
+    /// Whether NIO's parser treats the request as a protocol upgrade; it reads `Proxy-Connection` like `Connection`.
     var requestsUpgrade: Bool {
         if method == "CONNECT" { return true }
         guard header("upgrade") != nil else { return false }

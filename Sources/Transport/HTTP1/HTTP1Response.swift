@@ -1,29 +1,29 @@
-// HTTP1Response.swift: answers as the bytes of HTTP/1.1.
-// Belongs here: the status line, headers, chunks. Never here: which answer, and when (HTTP1Handler.swift).
+// HTTP1Response.swift: encodes HTTP/1.1 responses.
+// Belongs here: the status line, headers, chunks. Never here: which response is sent, and when (HTTP1Handler.swift).
 // Source: RFC 9112 sections 4, 5 and 7.1; RFC 9110 sections 5.5 and 8.6.
 
 internal import Calls
 import NIOCore
 import NIOHTTP1
 
-/// How the client finds the end of an answer's body.
+/// How the client finds the end of a response body.
 enum BodyFraming {
     case length(Int)
     case chunks
-    /// By the end of the connection.
+    /// The body ends when the connection closes.
     case close
 }
 
 extension ByteBuffer {
-    /// The beginning of an answer, up to its body.
+    /// Encodes the status line and headers of a response.
     ///
     /// - Parameters:
-    ///   - isLast: whether the connection ends with it.
-    ///   - bodyBytes: how many bytes there has to be room for behind it.
+    ///   - isLast: whether the connection closes after this response.
+    ///   - bodyBytes: additional capacity to reserve for the body.
     init(headOf response: HTTPResponse, _ end: BodyFraming, isLast: Bool, bodyBytes: Int = 0) {
         self.init(status: response.status, response.headers, bodyBytes: bodyBytes)
         switch end {
-        // Such an answer has no body, and may not have a length.
+        // 204 and 304 responses have no body, and get no Content-Length.
         case .length where response.status == 204 || response.status == 304: break
         case .length(let count): writeHeader("content-length", String(count))
         case .chunks: writeStaticString("Transfer-Encoding: chunked\r\n")
@@ -33,14 +33,14 @@ extension ByteBuffer {
         writeStaticString("\r\n")
     }
 
-    /// The answer that makes the connection one of another protocol.
+    /// Encodes a 101 Switching Protocols response.
     init(switchingTo headers: HTTPHeaders) {
         self.init(status: 101, headers.map { ($0.name, $0.value) }, bodyBytes: 0)
         writeStaticString("\r\n")
     }
 
     private init(status: Int, _ headers: [(String, String)], bodyBytes: Int) {
-        // More than the lines take that are not counted.
+        // 160 bytes cover the status line and the framing headers.
         let headBytes = headers.reduce(160) { $0 + $1.0.utf8.count + $1.1.utf8.count + 4 }
         self = ByteBufferAllocator().buffer(capacity: headBytes + bodyBytes)
         writeStaticString("HTTP/1.1 ")
@@ -65,7 +65,7 @@ extension ByteBuffer {
         }
     }
 
-    /// The next part of an answer in chunks.
+    /// Encodes one chunk of a chunked response.
     init(chunk bytes: [UInt8]) {
         self = ByteBufferAllocator().buffer(capacity: bytes.count + 20)
         writeString(String(bytes.count, radix: 16))
@@ -83,9 +83,7 @@ extension UnsafeMutableRawBufferPointer {
         }
     }
 
-    /// Writes a text that is to stay within its line, and returns where it ends.
-    ///
-    /// What could end the line becomes a space: whoever has a say in a text has none in the headers behind it.
+    /// Writes `text` with control characters replaced by spaces, to prevent header injection; returns the end offset.
     fileprivate func put(_ text: String, at start: Int) -> Int {
         var text = text
         return text.withUTF8 { bytes in

@@ -1,20 +1,19 @@
-// HTTP1State.swift: where an HTTP/1.1 connection is between two requests.
-// Belongs here: the names of the states. Never here: what leads from one to the next (HTTP1Handler.swift).
+// HTTP1State.swift: the states of an HTTP/1.1 connection.
+// Belongs here: the states. Never here: the transitions (HTTP1Handler.swift).
 
-/// What the connection does now.
 enum HTTP1State {
     case idle
     case receiving
-    /// The request is complete, and waits for its answer.
+    /// The request is complete, and the handler has not responded yet.
     case handling
-    /// The answer has begun and comes in parts.
+    /// A streamed response is in progress.
     case streaming
-    /// The client is told that the connection is a WebSocket from here on.
+    /// The WebSocket handshake response is being written.
     case upgrading
-    /// The last answer is given; whatever still arrives is ignored.
+    /// The final response has been queued; further input is ignored.
     case closing
 
-    /// Calls that wait for their answer, or for the rest of it.
+    /// The number of requests whose response is not complete yet.
     var pendingResponses: Int {
         switch self {
         case .handling, .streaming: 1

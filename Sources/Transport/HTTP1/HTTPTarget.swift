@@ -1,4 +1,4 @@
-// HTTPTarget.swift: cuts a request target into path and query.
+// HTTPTarget.swift: splits a request target into path and query.
 // Belongs here: the names and values of the query. Never here: routes.
 // Source: RFC 3986 section 3.4; RFC 9112 section 3.2; the form encoding of HTML for `+`.
 
@@ -22,7 +22,7 @@ extension HTTPRequest {
     /// The query's names and values, percent-decoded, in their order.
     public var query: [(String, String)] { Self.parseQuery(queryText[...]) }
 
-    /// Cuts `scheme://authority` off, which clients of proxies put before the path.
+    /// Strips `scheme://authority` from an absolute-form target, as clients of proxies send it.
     private static func withoutAuthority(_ target: String) -> Substring {
         guard target.utf8.first != UInt8(ascii: "/"),
             let colon = target.utf8.firstIndex(of: UInt8(ascii: ":")),
@@ -40,7 +40,7 @@ extension HTTPRequest {
         }
     }
 
-    /// Decodes `%XX` and `+`; what is not properly encoded stands for itself.
+    /// Decodes `%XX` and `+`; invalid escapes are kept literally.
     private static func decode(_ text: Substring) -> String {
         String(
             decoding: PercentDecoding(ArraySlice(text.utf8), plusIsSpace: true).bytes, as: UTF8.self

@@ -1,15 +1,14 @@
-// IdleTimer.swift: tells when nothing has come of a connection for too long.
-// Belongs here: a deadline that each request moves, at no cost. Never here: how long, and what happens then.
+// IdleTimer.swift: detects that a connection has been idle for too long.
+// Belongs here: a deadline that is cheap to move on every request. Never here: timeout values and their handling.
 
 import NIOCore
 
-/// One timer for many waits: it looks at the deadline when the first was due, and goes on from there; confined to its
-/// event loop.
+/// A timer that reschedules itself only when it fires, so extending the deadline is free; confined to its event loop.
 final class IdleTimer {
     private let loop: LoopContext
     private var deadline = Int64.max
     private var timer: Scheduled<Void>?
-    /// When that fires; `max` while none runs.
+    /// When `timer` fires; `max` if none is scheduled.
     private var due = Int64.max
     private var onTimeout: (() -> Void)?
 
@@ -17,10 +16,10 @@ final class IdleTimer {
         self.loop = loop
     }
 
-    /// Calls `onTimeout` each time that a wait has lasted too long, until `stop`.
+    /// Calls `onTimeout` each time a deadline passes, until `stop`.
     func start(_ onTimeout: @escaping () -> Void) { self.onTimeout = onTimeout }
 
-    /// Begins a wait, in the place of the one before.
+    /// Sets the deadline relative to now, replacing the previous one.
     func arm(nanoseconds: Int64) {
         deadline = loop.nowNanoseconds + nanoseconds
         guard deadline < due, onTimeout != nil else { return }
@@ -28,7 +27,6 @@ final class IdleTimer {
         scheduleCheck(at: deadline)
     }
 
-    /// Ends the wait.
     func disarm() { deadline = .max }
 
     func stop() {

@@ -1,32 +1,32 @@
-// RequestIntake.swift: how much of what an HTTP/1.1 client sends is parsed at a time.
-// Belongs here: what waits behind an answer, as the bytes that came; when it has its turn. Never here: parsing
-// (NIOHTTP1), requests (HTTP1Handler.swift).
-// The parser takes whatever it is given, and a parsed request takes up to forty times the memory of its bytes. So it
-// is given one request at a time, and the next only once the answer to that is written.
+// RequestIntake.swift: feeds the HTTP/1.1 parser one request at a time.
+// Belongs here: buffering pipelined requests as raw bytes, and scheduling them. Never here: parsing (NIOHTTP1),
+// handling requests (HTTP1Handler.swift).
+// NIO's parser consumes all its input, and a parsed request takes up to 40 times the memory of its bytes. So the parser
+// gets the next request only after the previous response is written.
 
 internal import Calls
 import NIOCore
 
-/// What a client has sent of requests that are still to be parsed; confined to its event loop.
+/// Buffers a client's unparsed requests; confined to its event loop.
 final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
     private let loop: LoopContext
     private let peer: PeerInfo
-    /// Whoever answers the requests; nil once the connection speaks another protocol, or is gone.
+    /// The handler of the requests; nil after a protocol upgrade or a disconnect.
     var reader: HTTP1Handler?
     private var context: ChannelHandlerContext?
     private var waiting = ByteBuffer()
-    /// What of it waits since an earlier turn, as the loop counts it.
+    /// The bytes of `waiting` that are counted in `loop.pipelinedBytes`.
     private var heldBytes = 0 {
         didSet { loop.pipelinedBytes += heldBytes - oldValue }
     }
-    /// Parts that the parser may have before the other connections have their turn.
+    /// How many more buffers may go to the parser before this connection yields to others.
     private var partsLeft = 0
     private var isFeeding = false
     private var isScheduled = false
-    /// The client sends no more, which the parser learns behind the rest.
+    /// Whether the client has closed its sending side; the parser is notified after the buffered bytes.
     private var isHalfClosed = false
 
     init(loop: LoopContext, peer: PeerInfo) {
@@ -34,7 +34,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         self.peer = peer
     }
 
-    /// Whether the parser has all that came.
+    /// Whether all received bytes have been passed to the parser.
     var isEmpty: Bool { waiting.readableBytes == 0 }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
@@ -53,7 +53,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         heldBytes = 0
     }
 
-    /// Passes on what waits: it is of the protocol that comes after this one.
+    /// Forwards the buffered bytes, which belong to the upgraded protocol.
     func removeHandler(
         context: ChannelHandlerContext, removalToken: ChannelHandlerContext.RemovalToken
     ) {
@@ -83,7 +83,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         if isEmpty { context.fireUserInboundEventTriggered(event) }
     }
 
-    /// Keeps what is not to be parsed yet, in a buffer of its own: the channel's may be much larger.
+    /// Copies bytes that cannot be parsed yet, to avoid retaining the channel's possibly much larger buffer.
     private func hold(_ bytes: ByteBuffer) {
         guard let context else { return }
         let count = heldBytes + bytes.readableBytes
@@ -99,7 +99,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         heldBytes = count
     }
 
-    /// Gives the parser one request after the other, as long as each is answered at once and the turn lasts.
+    /// Passes requests to the parser while responses complete immediately and the turn's budget lasts.
     private func feedParser() {
         isFeeding = true
         while partsLeft > 0, let part = nextPart() {
@@ -110,7 +110,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         if partsLeft == 0 { resume() }
     }
 
-    /// What has come of one request, if that can be looked at now.
+    /// The received bytes of the next request; nil if there are none or the handler is not ready.
     private func nextPart() -> ByteBuffer? {
         guard !isEmpty, let reader, reader.acceptsInput else { return nil }
         guard !reader.discardsInput else {
@@ -121,7 +121,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         return waiting.readSlice(length: min(count, waiting.readableBytes))
     }
 
-    /// Has what waits go on, once an answer is written or the turn is over.
+    /// Schedules parsing of the buffered bytes, after a response is written or the turn's budget is used up.
     func resume() {
         guard !isEmpty, !isFeeding, !isScheduled else { return }
         isScheduled = true
@@ -145,14 +145,12 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Where the first empty line ends, and with it a request without a body, or with one in chunks.
-    ///
-    /// Without an empty line it is all there is.
+    /// The offset after the first empty line, which ends the headers or a chunked body; `count` if there is none.
     fileprivate var endOfEmptyLine: Int {
         let (cr, lf) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
         var offset = 3
         while offset < count {
-            // The next place where `\r\n\r\n` could end, as the letter here tells.
+            // Skip to the next offset at which `\r\n\r\n` could end, given the current byte.
             switch self[offset] {
             case lf:
                 let isEnd = self[offset - 1] == cr && self[offset - 2] == lf && self[offset - 3] == cr

@@ -1,11 +1,10 @@
-// WebSocketDecoder.swift: whole frames out of bytes, with a word about those that are not whole yet.
-// Belongs here: how much of a frame is held. Never here: framing (NIOWebSocket), what may be held and
-// for how long (WebSocketHandler).
+// WebSocketDecoder.swift: decodes WebSocket frames and reports the size of an incomplete one.
+// Belongs here: that report. Never here: framing (NIOWebSocket), size and time limits (WebSocketHandler.swift).
 
 import NIOCore
 import NIOWebSocket
 
-/// NIO's decoder, which collects a frame to its end and tells nobody.
+/// Wraps NIO's decoder, which buffers an incomplete frame without reporting its size.
 final class WebSocketDecoder: ByteToMessageDecoder {
     typealias InboundOut = WebSocketFrame
 

@@ -1,6 +1,6 @@
 // WebSocketHandler.swift: one WebSocket connection as a stream of messages.
-// Belongs here: which frames mean what, how much of a message may wait for its rest and how long, the
-// closing handshake. Never here: framing and the upgrade (NIOWebSocket), what a message means (Server).
+// Belongs here: frame types, size and time limits of incomplete messages, the closing handshake. Never here: framing
+// and the upgrade (NIOWebSocket), message contents (Server).
 // Source: RFC 6455 sections 5.1, 5.5, 7.4.
 
 internal import Calls
@@ -16,32 +16,32 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     private let loop: LoopContext
     private let request: HTTPRequest
     private let limits: ConnectionLimits
-    /// What has come of a message in parts; nil between messages.
+    /// The fragments of the current message so far; nil between messages.
     private var partial: [UInt8]?
-    /// Its bytes, as the loop counts them.
+    /// The size of `partial`, which is counted in `loop.partialBytes`.
     private var heldBytes = 0 {
         didSet {
             loop.partialBytes += heldBytes - oldValue
             account.incomingBytes = heldBytes + frameBytes
         }
     }
-    /// What the decoder holds of a frame that is not whole, as the loop counts it.
+    /// The size of the decoder's incomplete frame, which is counted in `loop.partialBytes`.
     private var frameBytes = 0 {
         didSet {
             loop.partialBytes += frameBytes - oldValue
             account.incomingBytes = heldBytes + frameBytes
         }
     }
-    /// Runs while a message has begun and not come to its end.
+    /// Runs while an incoming message is incomplete.
     private var timeout: Scheduled<Void>?
     private var context: ChannelHandlerContext?
     private var stream: HTTPStream?
     private let account: WriteAccount
     private var isReadWanted = false
-    /// The server takes more messages.
+    /// False while the handler has paused receiving.
     private var isReading = true
     private var isClosing = false
-    /// A message for the client has begun, and its rest is still to come.
+    /// Whether a fragmented outgoing message is in progress.
     private var isSendingParts = false
     private var isFlushScheduled = false
 
@@ -56,12 +56,12 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         self.context = context
         let stream = HTTPStream(sink: self, isWebSocket: true)
         self.stream = stream
-        // The answer to the upgrade is written first.
+        // Deferred so that the upgrade response is written first.
         loop.eventLoop.execute { [self] in
             guard self.context != nil else { return }
             if !loop.http.open(request, stream) { abort() }
         }
-        // While that answer waited for the client, nothing was read.
+        // Restart reading, which stopped while the upgrade response was being written.
         read(context: context)
     }
 
@@ -97,7 +97,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func read(context: ChannelHandlerContext) {
-        // Pings and requests of a client that does not read what comes back can wait.
+        // Backpressure: stop reading pings and requests while the client does not read the responses.
         isReadWanted = !context.channel.isWritable
         if !isReadWanted { context.read() }
     }
@@ -137,7 +137,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Adds a part to the message, and delivers it if it is the last.
+    /// Appends a fragment, and delivers the message if the fragment is the last.
     private func append(_ frame: WebSocketFrame) {
         let data = frame.unmaskedData
         guard heldBytes + data.readableBytes <= limits.httpBodyBytesMax,
@@ -155,12 +155,12 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         loop.http.received(stream, message)
     }
 
-    /// The decoder holds so many bytes of a frame, and needs more of it.
+    /// Accounts for an incomplete frame of which the decoder holds `frameBytes`.
     func notePartialFrame(frameBytes: Int) {
         guard let context else { return }
         self.frameBytes = frameBytes
         startTimer()
-        // Only the end of the connection makes the decoder let go.
+        // If memory is short, closing the connection is the only way to free the decoder's buffer.
         guard
             !loop.admitsPartial(bytes: 0)
                 || !loop.admitsIncomplete(bytes: frameBytes, from: request.peer)
@@ -183,7 +183,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
 
     private func timedOut() {
         timeout = nil
-        // The rest may have come long ago, and not been read.
+        // While reading is paused, the delay is not the client's fault.
         guard isReading, !isReadWanted else { return startTimer() }
         loop.report(
             .connectionTimedOut(peer: request.peer.address, phase: "WebSocket message incomplete"))
@@ -251,7 +251,7 @@ extension WebSocketHandler: HTTPStreamSink {
 
     func setReading(_ isOn: Bool) {
         isReading = isOn
-        // On a channel that is closing this fails, and means nothing any more.
+        // This fails only on a closing channel, where it no longer matters.
         context?.channel.setOption(.autoRead, value: isOn).whenFailure { _ in }
     }
 }

@@ -1,10 +1,10 @@
-// WriteAccount.swift: what a channel was given to write of answers and has not written yet.
+// WriteAccount.swift: counts the response bytes that a channel has not written yet.
 // Belongs here: counting, the high- and low-water marks. Never here: what is written.
 
 internal import Calls
 import NIOCore
 
-/// The unread answers of one connection over HTTP/1.1, or of a WebSocket; confined to its event loop.
+/// Tracks the unsent responses of an HTTP/1.1 or WebSocket connection; confined to its event loop.
 final class WriteAccount: ResponseHolder {
     let peer: PeerInfo
     let loop: LoopContext
@@ -34,7 +34,7 @@ final class WriteAccount: ResponseHolder {
         self.peer = peer
     }
 
-    /// Bytes are given to the channel.
+    /// Records bytes passed to the channel.
     func add(_ count: Int) {
         if bufferedBytes == 0 { loop.register(self) }
         bufferedBytes += count
@@ -45,7 +45,7 @@ final class WriteAccount: ResponseHolder {
         if loop.bufferedBytes > loop.limits.outputBytesMax { loop.scheduleTurn() }
     }
 
-    /// The channel has written them, or failed; true if the client is drained by that.
+    /// Records a completed or failed write; returns true if the backlog fell from the high- to the low-water mark.
     func remove(_ count: Int) -> Bool {
         bufferedBytes -= count
         if bufferedBytes == 0 {
@@ -73,6 +73,6 @@ final class WriteAccount: ResponseHolder {
         return true
     }
 
-    /// Closes the connection: an answer that has begun can't be taken back.
+    /// Closes the connection, because HTTP/1.1 cannot cancel a response that has started.
     func dropResponses(until bytes: Int) { channel.close(promise: nil) }
 }

@@ -1,31 +1,28 @@
-// ClientReadRate.swift: whether a client takes the answers that wait for it.
-// Belongs here: the pace. Never here: what happens to a client that is too slow (LoopContext.swift).
-// Only bytes of answers count, and only many of them: a client that takes one byte now and then, or
-// only asks for acknowledgements, is as slow as one that takes nothing. They are taken when they have left
-// the channel, which holds many seconds' worth for a slow client.
+// ClientReadRate.swift: detects a client that reads its responses too slowly.
+// Belongs here: measuring the rate. Never here: what happens to a slow client (LoopContext.swift).
+// Only response bytes count, and a minimum rate applies, so trickling reads or eliciting acknowledgments does not help.
+// Bytes count as read when they leave the channel, which can buffer many seconds of data for a slow client.
 
 struct ClientReadRate {
-    /// When the client last had taken enough, or its first answer began to wait; nil while none waits.
+    /// When the client last met the minimum rate, or the backlog began; nil without a backlog.
     private var since: Int64?
-    /// What the channel would hold if the client had taken nothing since.
+    /// The bytes that the channel would hold if the client had read nothing after `since`.
     private var unreadBytes = 0
 
-    /// Notes that so much of the answers was given to the channel.
+    /// Records response bytes passed to the channel.
     mutating func noteWritten(_ count: Int) { unreadBytes += count }
 
-    /// Looks what the client took, while more waits.
-    ///
-    /// - Parameter held: the bytes in the channel.
+    /// Checks the client's progress during a backlog, given that the channel now holds `held` bytes.
     mutating func sample(held: Int, at now: Int64) {
         guard since == nil || unreadBytes - held >= Limits.readBytesPerSecondMin else { return }
         since = now
         unreadBytes = held
     }
 
-    /// Notes that nothing waits any more.
+    /// Records that the backlog is gone.
     mutating func noteDrained() { since = nil }
 
-    /// Whether answers wait, and the client took too little of them for over a second.
+    /// Whether there is a backlog and the client has read too little of it for over a second.
     func isSlow(at now: Int64) -> Bool {
         guard let since else { return false }
         return now - since > 1_000_000_000

@@ -1,5 +1,5 @@
-// HTTP2Callbacks.swift: the C functions nghttp2 calls, each one line of translation.
-// Belongs here: pointers to types and back. Never here: decisions (HTTP2Connection+Receive, +Send).
+// HTTP2Callbacks.swift: the C callbacks of nghttp2, which forward to `HTTP2Connection`.
+// Belongs here: pointer conversions. Never here: logic (HTTP2Connection+Receive.swift, HTTP2Connection+Send.swift).
 
 import CNGHTTP2
 
@@ -60,7 +60,6 @@ enum HTTP2Callbacks {
         }
     }
 
-    /// The data provider whose source is a call.
     static func provider(of call: RPCCall) -> nghttp2_data_provider {
         nghttp2_data_provider(
             source: nghttp2_data_source(ptr: Unmanaged.passUnretained(call).toOpaque()),
@@ -75,7 +74,7 @@ enum HTTP2Callbacks {
             })
     }
 
-    /// Calls `body` with the connection, which outlives its session: no reference count is touched.
+    /// Calls `body` with the connection without retaining it, which is safe because it outlives its session.
     @inline(__always)
     private static func with<Result>(
         _ owner: UnsafeMutableRawPointer?, _ body: (HTTP2Connection) -> Result
@@ -84,7 +83,7 @@ enum HTTP2Callbacks {
         return Unmanaged<HTTP2Connection>.fromOpaque(owner)._withUnsafeGuaranteedRef(body)
     }
 
-    // The connection keeps a call until its stream is closed, so the pointer is good.
+    // The connection retains a call until its stream closes, so the pointer is valid.
     @inline(__always)
     private static func call(_ source: UnsafeMutablePointer<nghttp2_data_source>?) -> RPCCall? {
         guard let pointer = source?.pointee.ptr else { return nil }

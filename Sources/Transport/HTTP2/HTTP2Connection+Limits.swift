@@ -1,6 +1,6 @@
-// HTTP2Connection+Limits.swift: what ends calls and connections without anybody asking for it.
-// Belongs here: deadlines, keepalive, floods, drain. Never here: the numbers (Limits.swift,
-// PingPolicy.swift). Source: Rules.md G13.
+// HTTP2Connection+Limits.swift: the conditions under which the server ends calls and connections.
+// Belongs here: deadlines, keepalive, flood protection, draining. Never here: the values (Limits.swift), counting ping
+// strikes (PingPolicy.swift). Source: Rules.md G13.
 
 import CNGHTTP2
 internal import Calls
@@ -9,20 +9,20 @@ import NIOCore
 extension HTTP2Connection {
     // MARK: Deadlines
 
-    /// Sets a call's deadline; false if it has passed already, and the call is answered.
+    /// Sets a call's deadline; if it has already passed, fails the call and returns false.
     func setDeadline(of call: RPCCall, after timeout: UInt64) -> Bool {
         guard timeout > 0 else {
             abandon(call, .deadlineExceeded, .deadline)
             return false
         }
-        // Headers are read in `channelRead`, which has just looked at the clock.
+        // `channelRead` has just updated `lastReadNanoseconds`, so no clock read is needed.
         let deadline = UInt64(lastReadNanoseconds) + timeout
         call.deadline = deadline
         loop.arm(deadline)
         return true
     }
 
-    /// Ends the calls whose deadline is not after `now`, and returns the next deadline.
+    /// Fails the calls whose deadline or request timeout has passed, and returns the next deadline.
     func expireCalls(at now: UInt64) -> UInt64 {
         var next = UInt64.max
         var expired: [RPCCall] = []
@@ -48,21 +48,20 @@ extension HTTP2Connection {
         return next
     }
 
-    /// Has the calls looked at when what is missing of a request is late.
+    /// Arms the loop's timer for the timeout of an incomplete request.
     func armRequestTimeout() {
         loop.arm(UInt64(lastReadNanoseconds + limits.requestTimeoutNanoseconds))
     }
 
-    /// When a request, or a message of a stream, has to be there; never, if none is incomplete.
+    /// The time by which a call's incomplete request or stream message must arrive; `max` if there is none.
     private func arrivalDeadline(of call: RPCCall, at now: UInt64) -> UInt64 {
         let isStream = call.kind == .bidi
         guard isStream ? !call.reader.isBetweenMessages : !call.isRemoteClosed else { return .max }
-        // A client that is held back cannot send the rest.
+        // The timeout does not run while the server withholds flow-control window.
         let since = call.mayReceive ? UInt64(isStream ? call.messageStartTime : call.startNanoseconds) : now
         return since + UInt64(limits.requestTimeoutNanoseconds)
     }
 
-    /// Answers a request that is incomplete.
     func rejectIncomplete(_ call: RPCCall, _ status: RPCStatus, httpStatus: Int) {
         if call.http == nil {
             abandon(call, status)
@@ -75,8 +74,8 @@ extension HTTP2Connection {
 
     func pingReceived(_ payload: UInt64) {
         let now = lastReadNanoseconds
-        // While answers flow, Go clients measure the bandwidth by a ping each round trip, which on one
-        // machine is thousands a second: the answers bound their number.
+        // While responses flow, Go clients ping once per round trip to estimate bandwidth, thousands of times per
+        // second over loopback. These pings are not rate limited, because the responses bound their number.
         if pingPolicy.hasSentSincePing {
             pingPolicy.resetStrikes(at: now)
             if payload == Limits.goBandwidthPing, heldPing == nil {
@@ -90,14 +89,13 @@ extension HTTP2Connection {
         }
         guard admitPing() else { return }
         acknowledgePing(payload)
-        // etcd serves TLS by a stack that does not count the time between pings.
+        // etcd's TLS listener enforces no minimum ping interval, so TLS clients are exempt here too.
         let isAllowed =
             peer.isTLS
             || pingPolicy.allows(at: now, hasOpenStreams: !calls.isEmpty, limits: limits)
         if !isAllowed { disconnect("pings more often than allowed", "too_many_pings") }
     }
 
-    /// Our own ping was answered.
     func pingAckReceived() {
         if admitPing() { drainPingAckReceived() }
     }
@@ -108,10 +106,10 @@ extension HTTP2Connection {
         return isAdmitted
     }
 
-    /// How much the client takes of a stream before it says that it has.
+    /// The client's initial flow-control window for a stream.
     ///
-    /// Go's clients double it when two thirds of it came between a ping and its answer, faster than ever before. So
-    /// in a flow of data the answer follows behind as much.
+    /// Go clients double their window if two thirds of it arrive between a ping and its ack at a new peak rate. During
+    /// a bulk transfer the ack is therefore held back until this much data has been sent.
     var clientWindowBytes: Int {
         guard let session else { return 0 }
         return Int(
@@ -119,7 +117,7 @@ extension HTTP2Connection {
                 session.pointer, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE))
     }
 
-    /// Queues the answer that was held back; false if there is none.
+    /// Queues the ack of the held ping; returns false if no ping is held.
     @discardableResult
     func acknowledgeHeldPing() -> Bool {
         guard let ping = heldPing else { return false }
@@ -139,14 +137,14 @@ extension HTTP2Connection {
         }
     }
 
-    /// - Parameter call: whose stream it ends; nil if we had closed that already.
+    /// - Parameter call: the call whose stream was reset; nil if the server had already closed the stream.
     func resetReceived(_ call: RPCCall?) {
-        // A client that stops, or has had enough of an answer, ends thousands of calls together.
+        // Count only resets of young calls: a client that shuts down may cancel thousands of older calls at once.
         guard let call, lastReadNanoseconds - call.startNanoseconds < Limits.resetCountedNanoseconds else {
             return
         }
-        // Go's clients end each single keep-alive of a lease so, once they have its answer. What was answered
-        // cost its client as much as any call; floods reset what they do not wait for.
+        // Go clients reset the stream of each one-shot lease keepalive after reading its response. Such resets are not
+        // counted, because a flood resets streams without waiting for responses.
         if call.sentBytes > 0, call.bufferedBytes == 0 { return }
         if !resets.admit(at: lastReadNanoseconds, max: limits.resetsPerSecondMax) {
             disconnect("too many resets in a second", "too_many_resets")
@@ -160,7 +158,7 @@ extension HTTP2Connection {
         closesAfterFlush = true
     }
 
-    // MARK: Keepalive of our own
+    // MARK: Server keepalive
 
     // The tasks hold the connection strongly until `tearDown` cancels them: one weak reference
     // would move its reference count to a side table and make every retain on the hot path slow.
@@ -204,9 +202,9 @@ extension HTTP2Connection {
 
     // MARK: Drain
 
-    /// Tells the client to make no more calls, and closes when those there are have ended.
+    /// Sends GOAWAY, and closes the connection once the open calls have ended.
     ///
-    /// Calls that may wait for ever are ended first, so that their clients begin them anew elsewhere.
+    /// Long-lived calls are ended first, so that their clients retry on another member.
     func drain() {
         guard let session, !isDraining, !closesAfterFlush else { return }
         isDraining = true
@@ -218,25 +216,25 @@ extension HTTP2Connection {
                 abandon(call, Self.stopped)
             }
         }
-        // Two steps: streams the client opened before it saw the first GOAWAY are still served. The
-        // answer to the ping proves that it saw it.
+        // GOAWAY is sent twice, so that streams opened before the client saw the first one are still served. The ping's
+        // ack proves that the client has seen it.
         nghttp2_submit_shutdown_notice(session.pointer)
         session.ping()
         loop.markDirty(self)
     }
 
-    /// Whether the call may wait for ever.
+    /// Whether the call may stay open indefinitely, like a watch.
     func isLongLived(_ call: RPCCall) -> Bool {
         call.methodIndex >= 0 && methods.areLongLived[call.methodIndex]
     }
 
-    /// What a server of etcd says that stops.
+    /// The status that etcd returns while shutting down.
     static var stopped: RPCStatus { RPCStatus(.unavailable, "etcdserver: server stopped") }
 
-    /// Whether it has calls that will end by themselves, its client may make more, or answers are not written yet.
+    /// Whether shutdown should wait: short-lived calls are running or may still arrive, or responses are unwritten.
     var isBusy: Bool {
         if calls.contains(where: { $0.isRemoteClosed && !isLongLived($0) }) { return true }
-        // Calls may be on their way, made before the client knew: cut off, it could not tell what became of them.
+        // Calls sent before the client saw GOAWAY may be in flight; closing now would leave their outcome unknown.
         if isDraining, !hasSentFinalGoAway,
             loop.nowNanoseconds - drainStartTime < Limits.goAwayAckNanoseconds
         {

@@ -1,4 +1,4 @@
-// HTTP2Connection+Memory.swift: what a connection holds for its client, and how it gives that up.
+// HTTP2Connection+Memory.swift: accounts for the memory that a connection holds for its client, and frees it.
 // Belongs here: charging the channel, canceling calls. Never here: when memory is short (LoopContext+Memory.swift).
 
 internal import CNGHTTP2
@@ -15,7 +15,7 @@ extension HTTP2Connection {
         call.output.removeAll()
     }
 
-    /// Charges what the socket has not taken, until the channel is empty again.
+    /// Charges the channel's unwritten bytes to the loop, and repeats this until the channel is empty.
     func chargeChannel() {
         guard let context else { return }
         let unwritten = context.channel.unwrittenBytes
@@ -29,7 +29,7 @@ extension HTTP2Connection {
         written.futureResult.whenComplete { [self] result in
             awaitsEmptyChannel = false
             guard case .success = result else { return }
-            // The channel is still inside its write.
+            // Deferred, because the channel is still inside its write.
             loop.eventLoop.execute { self.chargeChannel() }
         }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: written)
@@ -39,13 +39,13 @@ extension HTTP2Connection {
         guard let context else { return false }
         let unwritten = context.channel.unwrittenBytes
         if unwritten > 0, progress.isSlow(holding: channelBytes, unwritten: unwritten, at: now) {
-            // No reset would get through either.
+            // The socket itself is blocked, so a stream reset would not reach the client.
             context.close(promise: nil)
             return true
         }
         var hasCanceled = false
         for call in calls where loop.memory.isUnderPressure {
-            // The server decides how fast paused input is taken, so only a stream that has nearly stopped is slow.
+            // The server controls how fast paused input drains, so cap it: only a nearly stalled stream is slow.
             let input =
                 call.pausedInput.isEmpty
                 ? call.partialBytes : min(call.partialBytes, ClientMemory.smallBytesMax)
@@ -61,15 +61,13 @@ extension HTTP2Connection {
         return hasCanceled
     }
 
-    /// Closes a connection without calls.
-    ///
-    /// GOAWAY tells its client that a call on its way had no effect.
+    /// Closes a connection without calls; GOAWAY tells the client that any call in flight was not processed.
     func closeIdle() {
         (isDraining, drainStartTime) = (true, loop.nowNanoseconds)
         drainPingAckReceived()
     }
 
-    /// Whether there is memory for a call that may last forever.
+    /// Whether there is memory for another long-lived call.
     var admitsLongLivedCall: Bool {
         calls.count <= Limits.guaranteedCalls || loop.memory.admits(longLived: 0, isLightlyLoaded: true)
     }
@@ -82,7 +80,7 @@ extension HTTP2Connection {
 
     private func dropResponses(of call: RPCCall) {
         end(call, .reset)
-        // Go's clients resume a watch after Internal, which is what this becomes, but never after ResourceExhausted.
+        // Go clients map INTERNAL_ERROR to Internal and resume the watch, which they never do after ResourceExhausted.
         session?.reset(
             call.streamID, call.kind == .bidi ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM)
         loop.markDirty(self)
@@ -94,7 +92,7 @@ extension HTTP2Connection {
         return readRate.isSlow(at: now)
     }
 
-    /// Ends the calls with the most unread bytes, until the loop holds no more than `bytes`.
+    /// Cancels the calls with the most unsent bytes until the loop holds at most `bytes`.
     func dropResponses(until bytes: Int) {
         for call in calls.sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
             guard loop.bufferedBytes > bytes, call.bufferedBytes > 0 else { return }

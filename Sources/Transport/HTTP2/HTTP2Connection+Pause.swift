@@ -1,15 +1,14 @@
-// HTTP2Connection+Pause.swift: keeps what a paused stream's client still sends, and delivers it later.
-// Belongs here: those bytes and their charge. Never here: parsing them (HTTP2Connection+Receive.swift).
-// Why: a flow control window holds tens of thousands of small messages, which take a hundred times the memory once a
-// handler has them.
+// HTTP2Connection+Pause.swift: buffers the input of a paused stream, and delivers it on resume.
+// Belongs here: the buffer and its memory accounting. Never here: parsing (HTTP2Connection+Receive.swift).
+// Input stays unparsed because one window can hold tens of thousands of small messages, 100 times larger once decoded.
 
 internal import Calls
 internal import NIOCore
 
-/// Received bytes that were not parsed yet; at most one window, because none is granted while there are any.
+/// The unparsed input of a paused stream; at most one flow-control window, as no more is granted meanwhile.
 struct PausedInput {
     var bytes: [UInt8] = []
-    /// How many of them were delivered.
+    /// The number of bytes already delivered.
     var offset = 0
     var isScheduled = false
 
@@ -17,7 +16,7 @@ struct PausedInput {
 }
 
 extension HTTP2Connection {
-    /// Keeps bytes until the call is resumed, or ends the call if there is no memory for them.
+    /// Buffers bytes until the call is resumed, or fails the call if there is no memory for them.
     func keepPaused(_ bytes: UnsafeRawBufferPointer, of call: RPCCall) {
         call.pausedInput.bytes.append(contentsOf: bytes)
         guard chargeInput(of: call) else { return }
@@ -26,7 +25,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Delivers the kept bytes after the handler has returned, because it may have earlier messages to process.
+    /// Delivers the buffered input in a later task, because the handler may have earlier messages to process first.
     func resumeInput(of call: RPCCall) {
         guard !call.pausedInput.isEmpty else { return grantWindow(call) }
         guard !call.pausedInput.isScheduled else { return }

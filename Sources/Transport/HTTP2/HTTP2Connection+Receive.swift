@@ -1,6 +1,6 @@
-// HTTP2Connection+Receive.swift: frames of the client become calls, messages and HTTP requests.
-// Belongs here: the rules of gRPC for requests. Never here: how an answer gets out (+Send).
-// Source: gRPC over HTTP/2; texts as grpc-go's, which etcd's clients know.
+// HTTP2Connection+Receive.swift: turns the client's frames into calls, messages and HTTP requests.
+// Belongs here: gRPC's rules for requests. Never here: sending responses (HTTP2Connection+Send.swift).
+// Source: gRPC over HTTP/2; error texts match grpc-go's, which etcd's clients expect.
 
 import CNGHTTP2
 internal import Calls
@@ -8,7 +8,7 @@ import NIOCore
 
 extension HTTP2Connection {
     func beginHeaders(_ frame: UnsafePointer<nghttp2_frame>) {
-        // Trailers of a request carry nothing we read.
+        // Request trailers are ignored.
         guard frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST, let session else {
             headerStreamID = 0
             return
@@ -103,7 +103,7 @@ extension HTTP2Connection {
         loop.reportFailure(.protocolError(peer: peer.address, reason: HTTP2Session.text(of: code)))
     }
 
-    /// The call of a stream; consecutive frames mostly belong to the same one.
+    /// Finds a stream's call, caching the result because consecutive frames usually belong to the same stream.
     @inline(__always)
     func findCall(_ streamID: Int32) -> RPCCall? {
         if let lastCall, lastCall.streamID == streamID { return lastCall }
@@ -115,7 +115,7 @@ extension HTTP2Connection {
         return call
     }
 
-    /// Gives back to the client's window what the call took, unless the client is held back.
+    /// Returns the call's consumed bytes to the client's flow-control window, unless backpressure applies.
     func grantWindow(_ call: RPCCall) {
         guard call.mayReceive else {
             call.isWindowWithheld = true
@@ -123,7 +123,7 @@ extension HTTP2Connection {
         }
         if call.isWindowWithheld {
             call.isWindowWithheld = false
-            // What is missing of a message could not come before.
+            // Restart the request timeout, because the client could not send while the window was withheld.
             call.messageStartTime = loop.nowNanoseconds
         }
         let count = call.unconsumedBytes
@@ -190,7 +190,7 @@ extension HTTP2Connection {
         if call.isRemoteClosed { requestEnded(call) }
     }
 
-    /// Hands the call to the handler, unless the client has too many unread answers already.
+    /// Passes the call to the handler, unless too many responses are unread, or a drain rules out the call.
     private func start(_ call: RPCCall) {
         guard !isDraining || !isLongLived(call) else { return finish(call, Self.stopped) }
         guard bufferedBytes <= limits.outputBytesMax else {
@@ -245,7 +245,7 @@ extension HTTP2Connection {
         return rest
     }
 
-    /// Charges what a call has received and not delivered; false if that exceeds the limit and ends the call.
+    /// Charges a call's undelivered input; if that exceeds the connection's limit, fails the call and returns false.
     func chargeInput(of call: RPCCall) -> Bool {
         let held =
             call.reader.partialBytes + (call.request?.count ?? 0) + call.pausedInput.bytes.capacity
@@ -270,7 +270,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// What a server of etcd says that cannot keep up, with the code that clients know from it.
+    /// The status that etcd returns when overloaded, with the same code.
     static var overloaded: RPCStatus {
         RPCStatus(.unknown, "etcdserver: too many requests")
     }
@@ -300,7 +300,7 @@ extension HTTP2Connection {
             return
         }
         guard call.methodIndex >= 0 else {
-            // Data without a header block that was understood: no call that anyone could answer.
+            // The stream's headers were never accepted, so there is no call to dispatch.
             call.phase = .finished
             session?.reset(call.streamID, NGHTTP2_PROTOCOL_ERROR)
             return
@@ -327,7 +327,7 @@ extension HTTP2Connection {
         if call.phase == .open && call.kind == .serverStream { loop.rpc.halfClosed(call) }
     }
 
-    /// Lets go of what has come of a message that nobody waits for any more.
+    /// Frees a call's undelivered input.
     func dropPartial(_ call: RPCCall) {
         call.request = nil
         call.reader = MessageReader()
@@ -337,7 +337,7 @@ extension HTTP2Connection {
         call.partialBytes = 0
     }
 
-    /// Ends a call by Transport's own decision; a handler that knows the call is told.
+    /// Ends a call on Transport's initiative, and notifies the handler if the call was started.
     func abandon(_ call: RPCCall, _ status: RPCStatus, _ reason: CancelReason = .reset) {
         let isKnown = call.isStarted
         call.isAbandoned = true

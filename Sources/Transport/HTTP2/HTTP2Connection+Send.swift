@@ -1,15 +1,14 @@
-// HTTP2Connection+Send.swift: answers become frames, and frames one write per turn.
-// Belongs here: response headers, data, trailers, the flush. Never here: what is answered.
-// nghttp2 shares the connection among streams in turn, one DATA frame each; we stop asking for
-// frames when the turn's bytes are reached or the channel is not writable, so a huge answer never
-// delays a small one for long.
+// HTTP2Connection+Send.swift: turns responses into frames, and sends them in one write per turn.
+// Belongs here: response headers, data, trailers, flushing. Never here: response contents.
+// nghttp2 serves streams round-robin, one DATA frame each. Framing stops when the turn's byte budget is used up or the
+// channel is not writable, so a huge response never delays a small one for long.
 
 import CNGHTTP2
 internal import Calls
 import NIOCore
 
 extension HTTP2Connection {
-    /// Queues bytes of a call's answer.
+    /// Queues response bytes; `prefix` is the length of the gRPC message that they start, if any.
     func queue(_ call: RPCCall, _ bytes: consuming [UInt8], prefix: Int?) {
         let before = call.output.byteCount
         if let prefix {
@@ -39,8 +38,7 @@ extension HTTP2Connection {
         call.status = status
         dropPartial(call)
         if call.isStarted { loop.rpc.finished(call, status.code) }
-        // A message begun in parts can never be completed: what is queued of it must not be sent, and trailers would
-        // be read as its end.
+        // A partly sent message cannot be completed, and trailers would make it look truncated, so reset the stream.
         if call.partBytesLeft > 0 {
             discardOutput(of: call)
             call.partBytesLeft = 0
@@ -56,10 +54,10 @@ extension HTTP2Connection {
         loop.markDirty(self)
     }
 
-    /// The reset by which clients see a status that can't be sent, or the nearest one.
+    /// The RST_STREAM code that clients map to this gRPC status, or to the closest one.
     ///
-    /// Go's gRPC and C's read CANCEL as DeadlineExceeded once the deadline has passed for them, too. REFUSED_STREAM is
-    /// Unavailable, and says that nothing was done: only reads are answered in parts.
+    /// The Go and C clients map CANCEL to DeadlineExceeded once their own deadline has passed. REFUSED_STREAM maps to
+    /// Unavailable and promises that the call had no effect, which holds because only reads are sent in parts.
     private static func resetCode(for code: GRPCCode) -> nghttp2_error_code {
         switch code {
         case .cancelled, .deadlineExceeded: NGHTTP2_CANCEL
@@ -72,7 +70,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Answers a request that is not a proper gRPC call.
+    /// Rejects a request that is not a valid gRPC call.
     func refuse(_ call: RPCCall, _ httpStatus: HeaderFields.EarlyStatus, _ status: RPCStatus) {
         call.phase = .finished
         call.status = status
@@ -140,7 +138,7 @@ extension HTTP2Connection {
         check(nghttp2_session_resume_data(session.pointer, call.streamID))
     }
 
-    /// nghttp2 fails here only without memory, or for a stream that is closing anyway.
+    /// Closes the connection on a fatal error (out of memory); other errors concern streams that are closing anyway.
     func check(_ code: Int32) {
         if nghttp2_is_fatal(code) != 0 {
             fail(HTTP2Session.text(of: Int(code)))
@@ -171,9 +169,9 @@ extension HTTP2Connection {
         return count
     }
 
-    /// Writes one DATA frame: nine bytes of header, then bytes of the call.
+    /// Writes one DATA frame: the 9-byte header, then the call's bytes.
     ///
-    /// nghttp2 goes on with the next frame by itself unless told to pause.
+    /// Returns `NGHTTP2_ERR_PAUSE` when the turn's budget is used up, because nghttp2 would otherwise keep sending.
     func writeData(_ call: RPCCall, frameHeader: UnsafePointer<UInt8>, count: Int) -> Int32 {
         loop.output.writeBytes(UnsafeRawBufferPointer(start: frameHeader, count: 9))
         let retained = call.output.retainedBytes
@@ -200,7 +198,7 @@ extension HTTP2Connection {
             || header.type == UInt8(NGHTTP2_DATA.rawValue)
         guard isResponse else { return }
         pingPolicy.sent()
-        // An answer before the end of the request: tell the client to stop sending.
+        // The response ended before the request did, so tell the client to stop sending.
         if header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0,
             let call = findCall(header.stream_id), !call.isRemoteClosed
         {
@@ -208,7 +206,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Writes what the session has to say: at most one turn's worth, in one write.
+    /// Sends the session's pending frames in one write, up to the turn's byte budget.
     func flush() {
         isDirty = false
         guard let session, let context, !isFlushing else { return }
@@ -216,7 +214,7 @@ extension HTTP2Connection {
         defer { isFlushing = false }
         let waiting = bufferedBytes
         if context.channel.isWritable || closesAfterFlush {
-            // Ahead of much data, so that the client can measure how fast that comes.
+            // Ack the held ping before a bulk transfer, so that the client's next ping measures that transfer.
             if waiting > Limits.pingHoldBytesMax, heldPing?.measuresFlow == false {
                 acknowledgeHeldPing()
             }
@@ -245,7 +243,7 @@ extension HTTP2Connection {
         if !isTornDown, closesAfterFlush || session.isDone { closeWhenWritten(context) }
     }
 
-    /// Closes the channel once it has written what it was given, or could not for too long.
+    /// Closes the channel once its pending writes complete, or after a timeout.
     private func closeWhenWritten(_ context: ChannelHandlerContext) {
         guard !isClosing else { return }
         isClosing = true
@@ -293,11 +291,11 @@ extension HTTP2Connection {
         return true
     }
 
-    /// Whether the answer to a ping may follow: there is no more data for now, and there was much.
+    /// Whether the held ping can be acknowledged, because a bulk transfer has ended or stalled.
     ///
-    /// After an answer ahead of them the client would ping again for them.
+    /// An ack sent before the data would make the client send another ping for that data.
     private var hasSentAll: Bool {
-        // What still waits can't be sent before the client opens its window.
+        // Wait for missing message parts, unless queued data is blocked by the client's flow-control window.
         guard missingPartBytes == 0 || bufferedBytes > 0 else { return false }
         return heldPing?.measuresFlow == true || pingPolicy.sentBytes > Limits.pingHoldBytesMax
     }

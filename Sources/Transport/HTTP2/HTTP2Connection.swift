@@ -1,11 +1,10 @@
-// HTTP2Connection.swift: one HTTP/2 connection as a channel handler: its state, its bytes in, its
-// end. Belongs here: the life of the connection. Elsewhere: +Receive (frames in), +Send (answers
-// and frames out), +Limits (keepalive, floods, deadlines, drain). Never here: C
-// (HTTP2Callbacks.swift). Owner: the connection's event loop. Invariant: `calls[i].slot == i`, and
-// a call is in `calls` from its HEADERS until nghttp2 closes its stream, so pointers that nghttp2
-// holds to calls stay good. @exclusivity(unchecked) marks structs changed in place several times
-// per call: one thread owns them, no method of theirs calls out, and the checks cost a tenth of a
-// call.
+// HTTP2Connection.swift: the channel handler of one HTTP/2 connection.
+// Belongs here: the connection's state and lifecycle. Never here: frames (HTTP2Connection+Receive.swift,
+// HTTP2Connection+Send.swift), timeouts (HTTP2Connection+Limits.swift), C callbacks (HTTP2Callbacks.swift).
+// Invariant: `calls[i].slot == i`, and a call stays in `calls` from its HEADERS until nghttp2 closes its stream, so
+// nghttp2's pointers to calls remain valid.
+// @exclusivity(unchecked) marks structs that are mutated several times per call, where the checks cost 10% of a call.
+// This is safe because one thread owns them and their methods never call back into the connection.
 
 import CNGHTTP2
 internal import Calls
@@ -22,13 +21,13 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     let limits: ConnectionLimits
     let methods: MethodTable
     let servesRPC: Bool
-    /// Whether requests that are no calls are answered.
+    /// Whether non-gRPC HTTP requests are served.
     let servesHTTP: Bool
 
     var session: HTTP2Session?
     var context: ChannelHandlerContext?
     @exclusivity(unchecked) var calls: [RPCCall] = []
-    /// The place in `loop.connections`.
+    /// The connection's index in `loop.connections`.
     var slot = -1
 
     // Receiving.
@@ -42,7 +41,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     }
     var messageBytesReceived = 0
     var readWanted = false
-    /// Whether nghttp2 is running: its session must not be freed then.
+    /// Whether a call into nghttp2 is in progress, during which the session must not be freed.
     var isInSession = false
     var isTornDown = false
 
@@ -59,16 +58,16 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
         didSet { loop.memory.charge(retainedBytes - oldValue) }
     }
     var messageBytesSent = 0
-    /// What is missing of messages that were begun in parts.
+    /// The bytes still to be queued for all messages started by `RPCCall.beginMessage`.
     var missingPartBytes = 0
     var readRate = ClientReadRate()
     var lending = BufferLending()
-    /// What the channel held when it was last asked, and the bytes that it was given since.
+    /// The channel's unwritten bytes at the last check; `uncheckedBytes` counts the bytes passed to it since.
     var channelBytes = 0 {
         didSet { loop.channelBytes += channelBytes - oldValue }
     }
     var uncheckedBytes = 0
-    /// Whether the channel will report when it is empty.
+    /// Whether a callback is pending for when the channel has written everything.
     var awaitsEmptyChannel = false
     var progress = ClientProgress()
     var drainedCalls: [RPCCall] = []
@@ -76,8 +75,8 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     // Limits.
     @exclusivity(unchecked) var pingPolicy = PingPolicy()
     var pings = RateWindow()
-    /// The ping whose answer is held back, when it came (`LoopContext.holdPing`), and whether much data was on its way
-    /// then, whose speed the client measures by it.
+    /// The ping whose ack is delayed (`LoopContext.holdPing`); `measuresFlow` is true if the ping arrived during a bulk
+    /// transfer, whose bandwidth the client is measuring.
     var heldPing: (payload: UInt64, arrival: Int64, measuresFlow: Bool)?
     /// Whether the connection is in `loop.pinged`.
     var isPinged = false
@@ -148,7 +147,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
             freeSession()
             return
         }
-        // A header block may go on in the next read: `headerStreamID` stays.
+        // `headerStreamID` is not reset, because a header block may continue in the next read.
         lastCall = nil
         if taken < 0 {
             loop.reportFailure(
@@ -164,8 +163,8 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     }
 
     func read(context: ChannelHandlerContext) {
-        // A client that does not read its answers is not read from either. One that is blocked by
-        // its own HTTP/2 windows must be read: the bytes that open them come this way.
+        // Stop reading from a client that does not read its socket. A client that is blocked only by flow control must
+        // still be read, because its WINDOW_UPDATE frames would otherwise never arrive.
         if !context.channel.isWritable, let session, session.queuedFrames > Limits.queuedFramesMax {
             readWanted = true
             return
@@ -184,7 +183,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
         context.fireChannelWritabilityChanged()
     }
 
-    /// Gives up the connection because of a fault of our own.
+    /// Closes the connection after an internal error.
     func fail(_ reason: String) {
         loop.reportFailure(.connectionFailed(peer: peer.address, reason: reason))
         context?.close(promise: nil)
@@ -215,7 +214,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
         session = nil
     }
 
-    /// Closes a call's books and tells the handler if it does not know yet.
+    /// Releases a call's resources, and notifies the handler if the call was still open.
     func end(_ call: RPCCall, _ reason: CancelReason) {
         let wasOpen = call.phase == .open
         call.phase = .closed

@@ -7,7 +7,7 @@ import CNGHTTP2
 struct HTTP2Session {
     let pointer: OpaquePointer
 
-    /// Makes a session whose callbacks get `owner`; the owner must outlive it.
+    /// Creates a session whose callbacks receive `owner`, which must outlive the session.
     init?(owner: UnsafeMutableRawPointer, limits: ConnectionLimits) {
         var callbacks: OpaquePointer?
         var options: OpaquePointer?
@@ -18,18 +18,17 @@ struct HTTP2Session {
         defer { nghttp2_option_del(options) }
         HTTP2Callbacks.install(in: callbacks)
         nghttp2_option_set_no_closed_streams(options, 1)
-        // nghttp2 refuses an `:authority` that holds a whole URL, which etcdctl 3.4 sends: RequestHeaders
-        // makes the same checks but that one.
+        // nghttp2's validation rejects an `:authority` that holds a whole URL, which etcdctl 3.4 sends.
+        // `RequestHeaders` performs the other checks instead.
         nghttp2_option_set_no_http_messaging(options, 1)
         nghttp2_option_set_no_auto_window_update(options, 1)
-        // Some answers to pings are held back (HTTP2Connection+Limits.swift).
+        // Some ping acks are delayed (HTTP2Connection+Limits.swift).
         nghttp2_option_set_no_auto_ping_ack(options, 1)
         nghttp2_option_set_max_outbound_ack(options, Limits.acknowledgmentsMax)
         nghttp2_option_set_max_settings(options, Limits.settingsPerFrameMax)
         nghttp2_option_set_max_reserved_remote_streams(options, 0)
         nghttp2_option_set_max_continuations(options, Limits.continuationsMax)
-        // Our own limit acts first and says why; this one is the backstop, above what a client of ours
-        // can have answered in a second.
+        // A backstop above any legitimate call rate; the limit in `resetReceived` applies first and logs the reason.
         let resets = UInt64(limits.resetsPerSecondMax) * 100
         nghttp2_option_set_stream_reset_rate_limit(options, resets, resets)
         guard nghttp2_session_server_new2(&session, callbacks, owner, options) == 0, let session
@@ -65,27 +64,26 @@ struct HTTP2Session {
         nghttp2_session_del(pointer)
     }
 
-    /// Takes received bytes; a negative result is fatal for the connection.
+    /// Processes received bytes; a negative result is fatal for the connection.
     func receive(_ bytes: UnsafeRawBufferPointer) -> Int {
         nghttp2_session_mem_recv(
             pointer, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count)
     }
 
-    /// Whether the protocol has nothing more to say or hear.
+    /// Whether the session has nothing more to read or write.
     var isDone: Bool {
         nghttp2_session_want_read(pointer) == 0 && nghttp2_session_want_write(pointer) == 0
     }
 
-    /// Frames waiting to be sent, without DATA.
+    /// The number of queued frames, excluding DATA.
     var queuedFrames: Int { nghttp2_session_get_outbound_queue_size(pointer) }
 
-    /// Queues RST_STREAM.
     func reset(_ streamID: Int32, _ code: nghttp2_error_code) {
         nghttp2_submit_rst_stream(
             pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue), streamID, code.rawValue)
     }
 
-    /// Queues GOAWAY naming the last stream that was taken up.
+    /// Queues GOAWAY with the ID of the last processed stream.
     func goAway(_ code: nghttp2_error_code, debugText: StaticString) {
         nghttp2_submit_goaway(
             pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue),
@@ -93,12 +91,11 @@ struct HTTP2Session {
             debugText.utf8CodeUnitCount)
     }
 
-    /// Queues PING.
     func ping() {
         nghttp2_submit_ping(pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue), nil)
     }
 
-    /// Queues the answer to a PING; not 0 if too many wait already, or there is no memory.
+    /// Queues a PING ack; returns nonzero if too many acks are queued or memory ran out.
     func acknowledgePing(_ payload: UInt64) -> Int32 {
         withUnsafeBytes(of: payload) { bytes in
             nghttp2_submit_ping(
@@ -107,7 +104,7 @@ struct HTTP2Session {
         }
     }
 
-    /// The reason of a negative result.
+    /// The description of an nghttp2 error code.
     static func text(of code: Int) -> String {
         String(cString: nghttp2_strerror(Int32(truncatingIfNeeded: code)))
     }

@@ -1,17 +1,17 @@
-// HTTPExchange.swift: a plain HTTP request that came over HTTP/2.
-// Belongs here: the request while it arrives, and its answer. Never here: HTTP/1.1 (HTTP1/).
+// HTTPExchange.swift: a non-gRPC HTTP request over HTTP/2.
+// Belongs here: buffering the request, and sending its response. Never here: HTTP/1.1 (HTTP1/).
 
 import CNGHTTP2
 internal import Calls
 import NIOCore
 
-/// A plain HTTP request while it arrives.
+/// The state of a non-gRPC request on an HTTP/2 stream.
 final class HTTPExchange {
     let method: String
     let target: String
     var headers: [(String, String)]
     var body: [UInt8] = []
-    /// The answer that the handler gives in parts, while it does.
+    /// The streamed response in progress, if any.
     var stream: HTTPStream?
 
     init(method: String, target: String, headers: [(String, String)]) {
@@ -20,7 +20,6 @@ final class HTTPExchange {
         self.headers = headers
     }
 
-    /// What the handler gets of it.
     func request(body: [UInt8] = [], from peer: PeerInfo) -> HTTPRequest {
         HTTPRequest(method: method, target: target, headers: headers, body: body, peer: peer)
     }
@@ -31,7 +30,7 @@ extension HTTP2Connection {
         call.http = HTTPExchange(
             method: headers.isPost ? "POST" : headers.extras.method, target: headers.extras.path,
             headers: headers.extras.all)
-        // Headers are kept until the request is complete, and count like its body.
+        // Headers are kept until the request is complete, so they are charged like the body.
         call.partialBytes = headers.byteCount
         partialBytes += headers.byteCount
         guard partialBytes <= limits.partialBytesMax else {
@@ -102,7 +101,7 @@ extension HTTP2Connection {
         submitHTTP(call, response, length, hasBody: call.output.byteCount > 0)
     }
 
-    /// Begins an answer in parts.
+    /// Starts a streamed response.
     fileprivate func beginHTTP(_ call: RPCCall, _ response: HTTPResponse) {
         guard call.phase == .open, session != nil else { return }
         submitHTTP(call, response, nil, hasBody: true)
@@ -144,7 +143,7 @@ extension HTTP2Connection {
         loop.markDirty(self)
     }
 
-    /// Headers that have no meaning in HTTP/2, and content-length, which is ours.
+    /// Headers removed from responses: those that HTTP/2 forbids, and content-length, which Transport sets.
     private static let connectionHeaders: Set<String> = [
         "connection", "keep-alive", "transfer-encoding", "upgrade", "content-length",
     ]

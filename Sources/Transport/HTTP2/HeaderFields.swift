@@ -1,6 +1,5 @@
-// HeaderFields.swift: the header blocks Transport sends, built without allocations where they are
-// constant. Belongs here: names, values and nghttp2's flags for them. Never here: when they are
-// sent.
+// HeaderFields.swift: the header fields that Transport sends, built without allocation if they are constant.
+// Belongs here: names, values and their nghttp2 flags. Never here: when they are sent.
 
 import CNGHTTP2
 internal import Calls
@@ -9,7 +8,7 @@ enum HeaderFields {
     private static let staticFlags =
         UInt8(NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue) | UInt8(NGHTTP2_NV_FLAG_NO_COPY_VALUE.rawValue)
 
-    /// A field whose name and value live for ever.
+    /// A field with a static name and value, which nghttp2 does not copy.
     @inline(__always)
     static func field(_ name: StaticString, _ value: StaticString) -> nghttp2_nv {
         nghttp2_nv(
@@ -29,7 +28,7 @@ enum HeaderFields {
                 | UInt8(NGHTTP2_NV_FLAG_NO_INDEX.rawValue))
     }
 
-    /// The field grpc-status.
+    /// The `grpc-status` field.
     static func status(_ code: GRPCCode) -> nghttp2_nv {
         let value: StaticString =
             switch code {
@@ -54,7 +53,7 @@ enum HeaderFields {
         return field("grpc-status", value)
     }
 
-    /// The field `:status` of an answer that ends a call before it began.
+    /// The `:status` field of a trailers-only response.
     static func httpStatus(_ status: EarlyStatus) -> nghttp2_nv {
         switch status {
         case .ok: field(":status", "200")
@@ -64,7 +63,7 @@ enum HeaderFields {
         }
     }
 
-    /// The HTTP statuses a gRPC answer can have.
+    /// The HTTP statuses that a gRPC response can have.
     enum EarlyStatus {
         case ok
         case badRequest

@@ -1,7 +1,7 @@
 // PingPolicy.swift: how often a client may ping.
-// Belongs here: strikes. Never here: the GOAWAY (HTTP2Connection+Limits.swift).
-// Source: Rules.md G13; grpc proposal A8. Answers between two pings forgive all strikes,
-// because clients ping with their bandwidth estimate whenever data flows.
+// Belongs here: counting strikes (pings that come too soon). Never here: the GOAWAY (HTTP2Connection+Limits.swift).
+// Source: Rules.md G13; grpc proposal A8. A response between two pings resets the strikes, because clients ping to
+// estimate bandwidth whenever data flows.
 
 struct PingPolicy {
     private var lastPing: Int64?
@@ -10,20 +10,18 @@ struct PingPolicy {
     /// Bytes of DATA sent since the last ping.
     private(set) var sentBytes = 0
 
-    /// Notes that HEADERS or DATA were sent.
+    /// Records that a HEADERS or DATA frame was sent.
     mutating func sent() {
         hasSent = true
     }
 
-    /// Notes how much DATA was sent.
     mutating func sent(bytes: Int) {
         sentBytes += bytes
     }
 
-    /// Whether something was sent since the last ping.
     var hasSentSincePing: Bool { hasSent }
 
-    /// Takes a ping that what was sent before allows.
+    /// Records a ping that is allowed because a response was sent since the previous ping.
     mutating func resetStrikes(at now: Int64) {
         hasSent = false
         sentBytes = 0
@@ -31,7 +29,7 @@ struct PingPolicy {
         lastPing = now
     }
 
-    /// Judges a ping; false when it is the strike that ends the connection.
+    /// Records a ping; returns false if the client has reached the strike limit and must be disconnected.
     mutating func allows(at now: Int64, hasOpenStreams: Bool, limits: ConnectionLimits) -> Bool {
         if hasSentSincePing {
             resetStrikes(at: now)

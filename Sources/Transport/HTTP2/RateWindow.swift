@@ -5,7 +5,7 @@ struct RateWindow {
     private var start: Int64 = .min
     private var count = 0
 
-    /// Counts one event; false when it is one too many in its second.
+    /// Counts one event; returns false if the current one-second window has more than `max` events.
     mutating func admit(at now: Int64, max: Int) -> Bool {
         if start == .min || now - start >= 1_000_000_000 {
             start = now

@@ -1,7 +1,7 @@
-// AcceptPause.swift: lets a listening socket rest when the system has nothing left for another connection.
-// Belongs here: the pause. Never here: what is refused at the door (Acceptor.swift).
-// Source: accept(2). The client goes on waiting, so the socket stays readable: NIO would try again at once, and its
-// `AcceptBackoffHandler` changes nothing about that, as it only holds back reads that are not pending yet.
+// AcceptPause.swift: pauses accepting when the system is out of file descriptors or memory.
+// Belongs here: the pause. Never here: connection limits (Acceptor.swift).
+// Source: accept(2). The connection stays in the backlog, so the socket stays readable and NIO would retry at once.
+// NIO's `AcceptBackoffHandler` does not help, because it only delays reads that are not already pending.
 
 import NIOCore
 
@@ -11,7 +11,7 @@ import NIOCore
     import Musl
 #endif
 
-/// The first handler of a listening socket: it sees the errors of `accept` alone.
+/// The first handler of a listening socket, so the only errors that reach it are those of `accept`.
 final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
 
@@ -29,7 +29,7 @@ final class AcceptPause: ChannelInboundHandler {
         context.fireErrorCaught(error)
     }
 
-    // A socket that is closed meanwhile has nothing to accept any more.
+    // Failures to set the option are ignored: they mean that the socket has been closed.
     private func pause(_ channel: any Channel) {
         channel.setOption(.autoRead, value: false).whenFailure { _ in }
         channel.eventLoop.scheduleTask(in: .nanoseconds(Limits.acceptPauseNanoseconds)) {

@@ -1,6 +1,5 @@
-// Acceptor.swift: makes the pipeline of an accepted connection.
-// Belongs here: limits at the door, TLS before the protocol detector. Never here: what the protocol
-// is.
+// Acceptor.swift: builds the pipeline of an accepted connection.
+// Belongs here: connection limits, and adding TLS. Never here: protocol detection (ProtocolDetector.swift).
 
 internal import Calls
 import NIOCore
@@ -37,7 +36,7 @@ struct Acceptor: Sendable {
         }
     }
 
-    /// Takes a place in the process and one at this listener; false, and a report, if either has none.
+    /// Reserves a connection slot in the process and in this listener; reports and returns false if either is full.
     private func admit(_ channel: any Channel, _ address: String) -> Bool {
         guard allowance.take(for: address) else { return false }
         guard children.insert(channel) else {
@@ -75,6 +74,6 @@ struct Acceptor: Sendable {
 }
 
 extension ChannelError {
-    /// Any error closes the connection; this one has no meaning of its own.
+    /// An arbitrary error, used only to make NIO close a refused connection.
     fileprivate static var connectionLimit: ChannelError { .ioOnClosedChannel }
 }

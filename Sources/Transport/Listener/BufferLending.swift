@@ -1,28 +1,28 @@
-// BufferLending.swift: what a channel is given of a large buffer that is used again and again.
-// Belongs here: when to copy instead. Never here: who owns the buffer (LoopContext.swift, TLSBuffers.swift).
-// A socket that takes everything at once gives the buffer back with the write, and nothing is copied. One that
-// does not would keep a whole buffer for each small write, and the channel's marks count bytes, not buffers.
+// BufferLending.swift: decides whether a large reusable buffer is written to a channel directly or as a copy.
+// Belongs here: when to copy. Never here: who owns the buffer (LoopContext.swift, TLSBuffers.swift).
+// If the socket accepts a whole write, the channel releases the buffer at once and no copy is needed. Otherwise it
+// would retain a large buffer for each small write, and its water marks count only the readable bytes.
 
 import NIOCore
 
-/// Whether the channel of one connection keeps what it is given.
+/// Tracks whether a connection's channel retains the buffers written to it.
 struct BufferLending {
-    /// Whether the channel kept a buffer, and has not been seen empty since.
+    /// Whether the channel retained a buffer and has not been seen empty since.
     private var isRetained = false
 
-    /// What to write of the buffer: itself, or a copy where a channel that still holds bytes would keep it for few.
+    /// Returns the buffer itself, or a compact copy if the channel has a backlog and the buffer is under half full.
     ///
-    /// So a channel keeps about twice the bytes that it counts, and one buffer more: the first that is not taken.
+    /// A channel therefore retains at most about twice its pending bytes, plus the buffer that began the backlog.
     mutating func content(
         of buffer: ByteBuffer, for context: ChannelHandlerContext
     ) -> ByteBuffer {
-        // Asking the channel costs more than a look at a flag, so most writes don't.
+        // Querying the channel costs more than testing a flag, so most writes skip the query.
         if isRetained { isRetained = context.channel.unwrittenBytes > 0 }
         guard isRetained, buffer.readableBytes < buffer.capacity / 2 else { return buffer }
         return ByteBufferAllocator().buffer(buffer: buffer)
     }
 
-    /// Looks, after the write, whether the channel kept the buffer.
+    /// Records, after a write, whether the channel retained the buffer.
     mutating func wrote(_ buffer: inout ByteBuffer) {
         let isReturned = buffer.modifyIfUniquelyOwned { _ in true } ?? false
         if !isReturned { isRetained = true }

@@ -1,34 +1,34 @@
-// Channel+State.swift: what all protocols ask of a connection's channel.
-// Belongs here: closing it, what it holds. Never here: what is written to it.
+// Channel+State.swift: channel helpers that all protocols share.
+// Belongs here: closing a channel, and querying its state. Never here: the data written to it.
 
 import NIOCore
 
 extension Channel {
-    /// Bytes that the socket has not taken yet; to be asked on the channel's event loop.
+    /// Bytes that the socket has not accepted yet; read this only on the channel's event loop.
     var unwrittenBytes: Int {
         guard let syncOptions else { return 0 }
         do {
             return try syncOptions.getOption(.bufferedWritableBytes)
         } catch {
-            // It is closed: nothing can be written any more.
+            // The channel is closed, so nothing is pending.
             return 0
         }
     }
 
-    /// Whether the other side may say that it sends no more, and be answered; to be asked on the event loop.
+    /// Whether the channel stays writable after the remote side half-closes; read this only on the event loop.
     var allowsHalfClosure: Bool {
         guard let syncOptions else { return false }
         do {
             return try syncOptions.getOption(.allowRemoteHalfClosure)
         } catch {
-            // It is closed for both.
+            // The channel is closed in both directions.
             return false
         }
     }
 
-    /// Closes the channel in a task of its own, as is due once the last answer is written.
+    /// Closes the channel in a separate task, for use in the completion callback of the last write.
     ///
-    /// Where that is told the channel is still at work: what TLS says at the end would be queued, and lost.
+    /// That callback runs during a flush, so closing there would queue the TLS close_notify alert and then lose it.
     func closeInNextTask() {
         eventLoop.execute { self.close(promise: nil) }
     }

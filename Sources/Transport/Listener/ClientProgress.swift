@@ -1,19 +1,19 @@
 // ClientProgress.swift: decides whether a client is too slow for the memory that it holds.
-// Belongs here: that rule. Never here: when it is asked (LoopContext+Memory.swift).
-// It counts checks and not time, so a loop that was blocked blames nobody.
+// Belongs here: that rule. Never here: when clients are checked (LoopContext+Memory.swift).
+// The rule counts checks instead of elapsed time, so a stall of the event loop is not blamed on clients.
 
 /// The progress of one call or connection while memory is short.
 struct ClientProgress {
-    /// All bytes that were received from the client, or written for it.
+    /// Total bytes received from or written to the client.
     var movedBytes = 0
     private var markedBytes = 0
     private var lastCheck: Int64?
     private var idleChecks = 0
 
-    /// About one second.
+    /// Four checks take about one second.
     private static let idleChecksMax = 4
 
-    /// Whether the client has moved less than a quarter of what it holds during the last checks.
+    /// Whether the client transferred less than a quarter of the bytes it holds during the last `idleChecksMax` checks.
     ///
     /// - Parameter unwritten: the written bytes that the socket has not taken yet.
     mutating func isSlow(holding bytes: Int, unwritten: Int = 0, at now: Int64) -> Bool {

@@ -1,15 +1,15 @@
-// ConnectionAllowance.swift: how many connections several listeners may have open together.
-// Belongs here: counting them, and saying so when there is no room. Never here: how many there may be (the server knows
-// what else the process opens), the connections (Listener.swift).
+// ConnectionAllowance.swift: a connection limit shared by several listeners.
+// Belongs here: counting connections, and reporting refusals. Never here: choosing the limit (the server, which knows
+// the process's other descriptors), the connections (Listener.swift).
 
 import NIOCore
 import Synchronization
 
-/// Why clients are kept out for want of file descriptors.
+/// A shortage of file descriptors that prevents clients from connecting.
 public enum DescriptorShortage: Equatable, Sendable, CustomStringConvertible {
-    /// As many connections are open as may be; `count` were refused since the last report, that of `peer` last.
+    /// The limit is reached; `count` connections were refused since the last report, most recently from `peer`.
     case connectionsRefused(count: Int, peer: String, limit: Int)
-    /// The system had no descriptor for a connection, or no memory: clients wait until it has.
+    /// `accept` failed for lack of descriptors or memory; clients wait in the backlog meanwhile.
     case acceptFailed(reason: String)
 
     /// One line for the log.
@@ -29,12 +29,12 @@ public enum DescriptorShortage: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The connections of several listeners, each of which takes a file descriptor of the process.
+/// Limits the total connections of several listeners, since each connection uses a file descriptor.
 public final class ConnectionAllowance: Sendable {
     private struct State {
         /// Never more than `max`.
         var open = 0
-        /// Since they were last reported.
+        /// Connections refused since the last report.
         var refused = 0
         var nextRefusalReport = NIODeadline.distantPast
         var nextFailureReport = NIODeadline.distantPast
@@ -44,11 +44,7 @@ public final class ConnectionAllowance: Sendable {
     private let state = Mutex(State())
     private let report: @Sendable (DescriptorShortage) -> Void
 
-    /// Allows `max` connections at once.
-    ///
-    /// - Parameters:
-    ///   - max: as many as there may be.
-    ///   - report: called on event loops, now and then while there is no room.
+    /// Allows `max` connections at once; `report` is called on event loops, at a limited rate, during a shortage.
     public init(
         max: Int = .max, report: @escaping @Sendable (DescriptorShortage) -> Void = { _ in }
     ) {
@@ -56,7 +52,7 @@ public final class ConnectionAllowance: Sendable {
         self.report = report
     }
 
-    /// Takes a place for a connection; false if there is none.
+    /// Reserves a slot for a connection; returns false if the limit is reached.
     func take(for peer: String, at now: NIODeadline = .now()) -> Bool {
         let isTaken = state.withLock { state in
             guard state.open < max else { return false }
@@ -67,7 +63,6 @@ public final class ConnectionAllowance: Sendable {
         return isTaken
     }
 
-    /// Gives back the place of a closed connection.
     func release() {
         state.withLock { $0.open -= 1 }
     }
@@ -84,7 +79,7 @@ public final class ConnectionAllowance: Sendable {
         if let count { report(.connectionsRefused(count: count, peer: peer, limit: max)) }
     }
 
-    /// Notes that the system refused a connection.
+    /// Reports a failure of `accept`, at a limited rate.
     func acceptFailed(_ reason: String, at now: NIODeadline = .now()) {
         let isDue = state.withLock { state in
             guard now >= state.nextFailureReport else { return false }

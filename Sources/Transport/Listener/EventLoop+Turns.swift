@@ -1,13 +1,13 @@
-// EventLoop+Turns.swift: long work on an event loop lets the connections have their turn.
-// Belongs here: when the next piece is done. Never here: how much one piece is.
+// EventLoop+Turns.swift: lets long work on an event loop yield to socket I/O.
+// Belongs here: scheduling the next step of the work. Never here: the size of a step.
 
 package import NIOCore
 
 extension NIOIsolatedEventLoop {
-    /// Does something behind a look at the connections.
+    /// Runs a task after the event loop has polled its sockets.
     ///
-    /// NIO does all tasks that there are, and those that they add, before it looks at them again. Only a task that is
-    /// due later lets it; and it is made so behind what this turn has added, which could take until then.
+    /// NIO runs all ready tasks, including those that they add, before it polls again, so the task needs a delay. The
+    /// delay starts only after the tasks already queued, which could otherwise use it up.
     package func executeAfterPendingIO(_ task: @escaping () -> Void) {
         execute { scheduleTask(in: .nanoseconds(Limits.turnPauseNanoseconds), task) }
     }

@@ -1,6 +1,5 @@
-// HandlerRegistry.swift: the handlers of every event loop of a group, made once and shared by
-// listeners. Belongs here: making them on their loops, and the sums of their counters. Never here:
-// sockets.
+// HandlerRegistry.swift: the request handlers of each event loop of a group, shared by all listeners.
+// Belongs here: creating the handlers on their loops, and their combined counters. Never here: sockets.
 
 package import Calls
 package import NIOCore
@@ -10,11 +9,11 @@ package import NIOPosix
 public final class HandlerRegistry: Sendable {
     let group: MultiThreadedEventLoopGroup
     let contexts: [LoopContext]
-    /// What is counted of all connections.
+    /// The counters shared by all connections.
     public let counters = TransportCounters()
     let report: @Sendable (TransportEvent) -> Void
 
-    /// Makes the handlers of every loop, each on its loop; must not be called on one of them.
+    /// Creates each loop's handlers on that loop; must not be called on one of the event loops.
     package init(
         group: MultiThreadedEventLoopGroup, methods: [RPCMethod],
         memory: ClientMemory = ClientMemory(),
@@ -43,8 +42,8 @@ public final class HandlerRegistry: Sendable {
     /// The counters of all connections so far.
     public var counts: TransportCounts { counters.counts }
 
-    /// Waits, after `Listener.drain`, for the last answers and for the clients to hang up, but not for long;
-    /// must not be called on an event loop.
+    /// Waits briefly after `Listener.drain` for the last responses to be sent and for clients to disconnect; must not
+    /// be called on an event loop.
     public func awaitDrain() {
         let startTime = NIODeadline.now()
         var lastBusy = startTime
@@ -69,7 +68,6 @@ public final class HandlerRegistry: Sendable {
         }
     }
 
-    /// The context of a loop of the group.
     func context(of loop: any EventLoop) -> LoopContext {
         guard let context = contexts.first(where: { $0.eventLoop === loop }) else {
             preconditionFailure("the event loop is not of the registry's group")

@@ -1,6 +1,5 @@
 // Listener.swift: one listening socket and the connections it accepted.
-// Belongs here: accept, count, drain, close. Never here: protocols (ProtocolDetector.swift), their
-// handlers.
+// Belongs here: accept, count, drain, close. Never here: protocols and their handlers (ProtocolDetector.swift).
 
 import NIOCore
 import NIOPosix
@@ -10,7 +9,7 @@ import Synchronization
 public final class Listener: Sendable {
     private let channel: any Channel
     private let children: ConnectionSet
-    /// The file of a Unix socket, which goes with the listener.
+    /// The file of a Unix socket, which is removed when the listener closes; nil for TCP.
     private let socketFile: UnixSocketFile?
 
     private init(channel: any Channel, children: ConnectionSet, socketFile: UnixSocketFile?) {
@@ -21,7 +20,7 @@ public final class Listener: Sendable {
 
     /// Binds the address and begins to accept; must not be called on an event loop.
     ///
-    /// - Parameter allowance: what this listener and others may have open together.
+    /// - Parameter allowance: the connection limit that this listener shares with other listeners.
     public static func bind(
         _ configuration: ListenerConfiguration, registry: HandlerRegistry,
         allowance: ConnectionAllowance = ConnectionAllowance()
@@ -91,11 +90,10 @@ public final class Listener: Sendable {
     /// Connections open now.
     public var connectionCount: Int { children.count }
 
-    /// Stops accepting, ends calls that may wait for ever, lets the others finish, and closes each connection
-    /// after its last one.
+    /// Stops accepting, cancels long-lived calls, and closes each connection once its remaining calls finish.
     public func drain() {
         socketFile?.saveAccess()
-        // First no more are accepted, then those there are get the event.
+        // Stop accepting first, so that no connection misses the drain event.
         channel.close(promise: nil)
         channel.closeFuture.whenComplete { [children] _ in
             for child in children.all {
@@ -106,8 +104,7 @@ public final class Listener: Sendable {
         }
     }
 
-    /// Closes the socket and all connections, and returns when they are closed; not on an event
-    /// loop.
+    /// Closes the socket and all connections, and waits for that; must not be called on an event loop.
     public func close() {
         socketFile?.saveAccess()
         channel.close(promise: nil)
@@ -127,7 +124,7 @@ public final class Listener: Sendable {
     }
 }
 
-/// Tells a connection's handlers to finish what they have and then close.
+/// Asks a connection's handlers to finish their open calls and then close.
 struct DrainEvent: Sendable {}
 
 /// The open connections of a listener.
@@ -139,7 +136,7 @@ final class ConnectionSet: Sendable {
         self.max = max
     }
 
-    /// Adds a connection unless there are as many as are allowed.
+    /// Adds a connection; returns false if the limit is reached.
     func insert(_ channel: any Channel) -> Bool {
         channels.withLock { channels in
             guard channels.count < max else { return false }

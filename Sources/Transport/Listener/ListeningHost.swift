@@ -1,6 +1,6 @@
-// ListeningHost.swift: which addresses a host to listen at stands for.
+// ListeningHost.swift: maps the host of a listen URL to the address to bind.
 // Belongs here: the choice between IPv4 and IPv6. Never here: options of sockets (Listener.swift, PeerListener.swift).
-// Source: Go's net.Listen, by which etcd listens.
+// Source: Go's net.Listen, which etcd uses.
 // NIO's bind(host:port:) is not used: it resolves with AI_ADDRCONFIG, which rejects even a literal address when no
 // interface other than loopback has an address of that family.
 
@@ -18,9 +18,9 @@ enum ListeningHost {
         var description: String { "the host name has no address" }
     }
 
-    /// Binds the address that Go takes for this host, by `attempt`, which throws `IOError` if it fails.
+    /// Calls `attempt` to bind the address that Go would choose for `host`; `attempt` throws `IOError` on failure.
     ///
-    /// The next address is only tried where the system lacks the previous one: an address in use is an error.
+    /// The next candidate is tried only if the system lacks an address or its family; an address in use is an error.
     static func bind<Socket>(
         _ host: String, port: Int, _ attempt: (SocketAddress) throws -> Socket
     ) throws -> Socket {
@@ -38,7 +38,7 @@ enum ListeningHost {
         throw failure
     }
 
-    /// The candidates, in order of preference.
+    /// The candidate addresses, in order of preference.
     ///
     /// Either wildcard means all addresses of both families, because NIO's IPv6 sockets accept IPv4 too. `localhost`
     /// prefers 127.0.0.1, whatever the hosts file says.

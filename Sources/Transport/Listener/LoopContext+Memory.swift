@@ -1,12 +1,12 @@
-// LoopContext+Memory.swift: admits connections by the memory that is left, and takes memory back from slow clients.
-// Belongs here: when clients are checked. Never here: what is slow (ClientProgress.swift), thresholds (MemoryAccount).
+// LoopContext+Memory.swift: admits connections while memory is available, and reclaims memory from slow clients.
+// Belongs here: when clients are checked. Never here: slowness (ClientProgress.swift), thresholds (MemoryAccount).
 // Source: Memory.md, "When memory runs short".
 
 internal import Calls
 internal import NIOCore
 
 extension LoopContext {
-    /// Whether there is memory for another connection, if necessary in place of the one that was idle longest.
+    /// Whether there is memory for another connection; may close the longest-idle connection to free some.
     func admitsConnection(bytes: Int, from address: String) -> Bool {
         if connectionCount < Limits.guaranteedConnections || memory.admits(connection: bytes) {
             return true
@@ -32,12 +32,12 @@ extension LoopContext {
         memory.chargeLongLived(count * bytes)
     }
 
-    /// Whether a request, of which so many bytes have arrived and are charged, may go on.
+    /// Whether an incomplete request may continue, given that its first `bytes` have arrived and are already charged.
     func admitsIncomplete(bytes: Int, from peer: PeerInfo) -> Bool {
         admits(memory.admits(incomplete: bytes), from: peer)
     }
 
-    /// The same for the unparsed bytes of a paused stream, and all that its connection holds of requests.
+    /// Whether a paused stream may hold `bytes` unparsed while its connection holds `connectionBytes` of requests.
     func admitsPaused(bytes: Int, of connectionBytes: Int, from peer: PeerInfo) -> Bool {
         admits(memory.admits(paused: bytes, of: connectionBytes), from: peer)
     }

@@ -1,8 +1,8 @@
-// LoopContext.swift: what all connections of one event loop share: handlers, the turn's end, the
-// deadline timer. Belongs here: once-per-turn work. Never here: anything of one connection. A turn:
-// sockets are read, handlers called, answers queued; then, in a task that runs after all sockets of
-// the turn, `endOfTurn` is called once and each connection with something to say writes once.
-// Owner: its event loop. `register`, `markDirty`, `arm` and `touchRPC` are called on it only.
+// LoopContext.swift: the handlers, limits and deadline timer that all connections of one event loop share.
+// Belongs here: once-per-turn work. Never here: the state of a single connection.
+// In a turn, sockets are read, handlers are called and responses are queued. Then one task calls `endOfTurn` and
+// flushes each connection that has output, with one write per connection.
+// Owner: its event loop, the only thread that may call `register`, `markDirty`, `arm` and `touchRPC`.
 
 package import Calls
 package import NIOCore
@@ -20,14 +20,14 @@ package final class LoopContext: @unchecked Sendable {
     let report: @Sendable (TransportEvent) -> Void
 
     /// Frames of the connection that is being flushed.
-    // Unchecked as in HTTP2Connection.swift.
+    ///
+    /// Exclusivity checks are disabled for the reason given in HTTP2Connection.swift.
     @exclusivity(unchecked) var output: ByteBuffer
-    /// What the TLS connections of the loop share.
     let tlsBuffers = TLSBuffers()
     private(set) var connections: [HTTP2Connection] = []
-    /// Of the connections over HTTP/1.1 and WebSockets, those whose clients have answers to read.
+    /// The HTTP/1.1 and WebSocket connections that have unsent responses.
     private(set) var accounts: [ObjectIdentifier: any ResponseHolder] = [:]
-    /// Calls, unsent bytes of answers, and bytes of incomplete requests of all connections.
+    /// Totals over all connections: open calls, bytes of unsent responses, and bytes of incomplete requests.
     var callCount = 0 {
         didSet { memory.chargeLongLived((callCount - oldValue) * Limits.callBytes) }
     }
@@ -45,15 +45,15 @@ package final class LoopContext: @unchecked Sendable {
     var connectionCount = 0
     /// Whether a check for slow clients is scheduled.
     var isWatchingClients = false
-    /// Bytes of requests over HTTP/1.1 that wait for the answers to those before them.
+    /// Bytes of pipelined HTTP/1.1 requests that wait for earlier responses.
     var pipelinedBytes = 0 {
         didSet { memory.charge(pipelinedBytes - oldValue) }
     }
-    /// Answers over HTTP/1.1 that are not given or not written to their end.
+    /// The number of HTTP/1.1 responses that are not yet produced or not fully written.
     var pendingResponses = 0
     private var dirty: [HTTP2Connection] = []
     private var flushing: [HTTP2Connection] = []
-    /// Connections that held back the answer to a ping when they were last looked at, or have since.
+    /// Connections that may have a delayed ping acknowledgment to send.
     private(set) var pinged: [HTTP2Connection] = []
     private var isTurnScheduled = false
     private var turnStartTime: Int64 = 0
@@ -82,16 +82,15 @@ package final class LoopContext: @unchecked Sendable {
         self.output = ByteBufferAllocator().buffer(capacity: Limits.outputBufferBytes)
     }
 
-    /// Reports an event that ended, or will end, a connection.
+    /// Counts and reports an event that closed, or will close, a connection.
     func reportFailure(_ event: TransportEvent) {
         counters.failed()
         report(event)
     }
 
-    /// The loop's monotonic clock.
     var nowNanoseconds: Int64 { Int64(eventLoop.now.uptimeNanoseconds) }
 
-    /// Whether answers are still to be given or written.
+    /// Whether any response has yet to be produced or written.
     var isBusy: Bool { pendingResponses > 0 || connections.contains { $0.isBusy } }
 
     func register(_ connection: HTTP2Connection) {
@@ -109,7 +108,7 @@ package final class LoopContext: @unchecked Sendable {
         connection.slot = -1
     }
 
-    /// Notes that answers wait for the account's client; `add` calls it for the first of them.
+    /// Tracks a connection with unsent responses; `WriteAccount.add` calls this for the first one.
     func register(_ account: WriteAccount) { accounts[ObjectIdentifier(account)] = account }
 
     func unregister(_ account: WriteAccount) {
@@ -121,7 +120,7 @@ package final class LoopContext: @unchecked Sendable {
         output.clear(minimumCapacity: Limits.outputBufferBytes)
     }
 
-    /// Has the connection flushed at the end of this turn.
+    /// Schedules a flush of the connection at the end of this turn.
     func markDirty(_ connection: HTTP2Connection) {
         guard !connection.isDirty else { return }
         connection.isDirty = true
@@ -129,21 +128,21 @@ package final class LoopContext: @unchecked Sendable {
         scheduleTurn()
     }
 
-    /// Whether a request that comes in parts over HTTP/1.1 may have so many bytes more.
+    /// Whether incomplete HTTP/1.1 requests may buffer `bytes` more.
     ///
-    /// Less than what HTTP/2 may have, so that one kind of clients can't have the others' requests refused.
+    /// The limit is below that of HTTP/2, so that HTTP/1.1 clients cannot cause HTTP/2 requests to be refused.
     func admitsPartial(bytes: Int) -> Bool {
         partialBytes + bytes <= limits.partialBytesMax / 4 * 3
     }
 
-    /// Whether so many bytes more may wait for earlier answers over HTTP/1.1.
+    /// Whether pipelined HTTP/1.1 requests may buffer `bytes` more.
     func admitsPipelined(bytes: Int) -> Bool {
         pipelinedBytes + bytes <= limits.pipelinedBytesMax && memory.admitsLarge(bytes)
     }
 
-    /// Whether a client may make one more call.
+    /// Whether the connection may open another call.
     ///
-    /// Where there are too many only clients with few can: those whose calls are idle keep nobody else out.
+    /// Above the loop's limit only connections with few calls may, so one client's idle calls cannot block the rest.
     func admitsCall(of connection: HTTP2Connection) -> Bool {
         let hasFew = connection.calls.count < Limits.fewCalls
         // A few calls are always admitted, so that an open connection can renew its leases.
@@ -170,17 +169,17 @@ package final class LoopContext: @unchecked Sendable {
         report(.callsRefused(peer: busiest.peer.address, calls: busiest.calls.count))
     }
 
-    /// Has `endOfTurn` called at the end of this turn.
+    /// Schedules a call of the RPC handler's `endOfTurn` at the end of this turn.
     func touchRPC() {
         isRPCTouched = true
         scheduleTurn()
     }
 
-    /// Has the bounds of all connections looked at when this turn ends.
+    /// Schedules the end-of-turn task, which flushes connections and enforces the loop's memory limits.
     func scheduleTurn() {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
-        // What the end of a turn schedules runs before any socket is looked at, and belongs to that turn.
+        // A task scheduled by `endTurn` runs before sockets are polled again, so it belongs to the same turn.
         if !isEndingTurn { turnStartTime = nowNanoseconds }
         eventLoop.execute { self.endTurn() }
     }
@@ -200,17 +199,17 @@ package final class LoopContext: @unchecked Sendable {
         if bufferedBytes + partialBytes + channelBytes > 0 { watchClients() }
     }
 
-    /// Takes from the connections that hold most, once all together hold more than they may: no client can
-    /// keep the others out by what it does not read, or does not send.
+    /// Frees memory from the connections that hold the most when the loop exceeds its limits, so that a client that
+    /// stops reading or sending cannot block other clients.
     private func shedLoad() {
-        // Down to where there is some room, so that the next calls are not refused.
+        // Shed down to three quarters of the limit, so that the next calls are not refused.
         if bufferedBytes > limits.outputBytesMax {
-            // As of the turn's beginning: while the loop is at work, no client can take anything.
+            // Judge slowness as of the turn's start, since clients cannot receive data while the loop is busy.
             dropResponses(
                 of: responseHolders.filter { $0.isSlow(at: turnStartTime) },
                 until: limits.outputBytesMax / 4 * 3)
         }
-        // Calls are refused only above this, so clients that read just enough keep nobody out either.
+        // Calls are refused above this limit, so shed any backlog, even of clients that read just fast enough.
         if bufferedBytes > limits.burstBytesMax {
             dropResponses(of: responseHolders, until: limits.burstBytesMax / 4 * 3)
         }
@@ -244,11 +243,11 @@ package final class LoopContext: @unchecked Sendable {
         report(.overloaded(peer: connection.peer.address, reason: reason))
     }
 
-    /// Has the answer to a ping sent in time, with those of other connections, if much data do not bring it along
-    /// before.
+    /// Delays a ping's acknowledgment and batches it with those of other connections, unless enough outgoing data
+    /// causes it to be sent earlier.
     ///
-    /// Go's clients ping whenever they read data while none of their pings is under way. Where little is sent,
-    /// at a steady pace, the pings and their answers would cost as much as the data.
+    /// Go's gRPC clients ping whenever they receive data and have no ping in flight. With light, steady traffic the
+    /// pings and their acknowledgments would cost as much as the data.
     func holdPing(of connection: HTTP2Connection) {
         guard !connection.isPinged else { return }
         connection.isPinged = true
@@ -266,7 +265,7 @@ package final class LoopContext: @unchecked Sendable {
         let pending = pinged
         pinged = []
         for connection in pending {
-            // What has waited for less than a step may wait for one more.
+            // A ping that has been held for less than one step can wait another step within `pingHoldNanoseconds`.
             if let ping = connection.heldPing, now - ping.arrival < step {
                 pinged.append(connection)
                 continue
@@ -277,7 +276,7 @@ package final class LoopContext: @unchecked Sendable {
         if !pinged.isEmpty { acknowledgePings(after: step) }
     }
 
-    /// Wakes the loop when a deadline passes.
+    /// Sets the timer that expires calls to `deadline`, unless it is already set to an earlier time.
     func arm(_ deadline: UInt64) {
         guard deadline < armedDeadline else { return }
         armedDeadline = deadline

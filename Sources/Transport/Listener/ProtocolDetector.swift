@@ -1,6 +1,6 @@
-// ProtocolDetector.swift: finds out which protocol a new connection speaks, installs it, and
-// leaves. Belongs here: the HTTP/2 preface, ALPN's verdict, the wait for first bytes. Never here:
-// the protocols. Source: Rules.md G15; RFC 9113 section 3.4.
+// ProtocolDetector.swift: detects a new connection's protocol, installs its handlers, and removes itself.
+// Belongs here: the HTTP/2 preface, the ALPN result, the timeout for the first bytes. Never here: the protocols.
+// Source: Rules.md G15; RFC 9113 section 3.4.
 
 internal import Calls
 import NIOCore
@@ -24,7 +24,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
     private let limits: ConnectionLimits
     private let servesRPC: Bool
     private let servesHTTP: Bool
-    /// Makes the TLS of a connection that may begin with it; nil where it may not.
+    /// Creates the TLS handler on a port that accepts both TLS and plaintext; nil on other ports.
     var makeTLS: (() -> TLSHandler)?
     private var received: ByteBuffer?
     private var timeout: Scheduled<Void>?
@@ -72,7 +72,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
             switch handshake.applicationProtocol {
             case "h2": install(.http2, context)
             case "http/1.1": install(.http1, context)
-            // A client without ALPN may speak either; its first bytes tell.
+            // Without ALPN, the client's first bytes decide between HTTP/1.1 and HTTP/2.
             default: startTimer(context)
             }
         } else {
@@ -126,7 +126,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
                         loop: loop, peer: peer, limits: limits, servesRPC: servesRPC,
                         servesHTTP: servesHTTP))
             case .http1 where !servesHTTP:
-                // As etcd's does, which only knows HTTP/2 there.
+                // Close the connection, as etcd does on a gRPC-only port.
                 loop.reportFailure(
                     .protocolError(
                         peer: peer.address, reason: "it spoke HTTP/1.1 where only gRPC is served"))
@@ -150,7 +150,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
         pipeline.removeHandler(self, promise: nil)
     }
 
-    /// Puts TLS before this handler, which then learns from it what the client speaks.
+    /// Inserts TLS ahead of this handler, which then detects the protocol inside the TLS connection.
     private func begin(
         _ tls: TLSHandler, _ pipeline: ChannelPipeline.SynchronousOperations
     ) throws {

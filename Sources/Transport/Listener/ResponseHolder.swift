@@ -1,19 +1,19 @@
-// ResponseHolder.swift: a connection whose client may leave answers unread.
-// Belongs here: what the loop asks of it, whatever its protocol. Never here: when (LoopContext.swift).
+// ResponseHolder.swift: a connection that buffers responses until its client reads them.
+// Belongs here: the interface for load shedding in any protocol. Never here: when load is shed (LoopContext.swift).
 
 internal import Calls
 
-/// Holds answers for one client; confined to its event loop.
+/// Buffers responses for one client; confined to its event loop.
 protocol ResponseHolder: AnyObject {
     var peer: PeerInfo { get }
-    /// Bytes of answers that wait for the client.
+    /// Bytes of unsent responses.
     var bufferedBytes: Int { get }
-    /// Whether answers wait for a client that hardly takes any.
+    /// Whether responses are queued and the client reads them too slowly.
     func isSlow(at now: Int64) -> Bool
-    /// Lets go of answers until the loop holds no more than `bytes`, or nothing is left.
+    /// Drops responses until the loop buffers at most `bytes`, or this connection has none left.
     func dropResponses(until bytes: Int)
     /// Bytes of unread responses and of incomplete requests.
     var heldBytes: Int { get }
-    /// Checks the client's progress, and cancels what makes too little; returns whether anything was canceled.
+    /// Cancels the calls or the connection if the client makes too little progress; returns whether it canceled any.
     func cancelIfSlow(at now: Int64) -> Bool
 }

@@ -1,16 +1,16 @@
-// SocketAddress+Text.swift: the other side of a connection as people write it.
-// Belongs here: one text for each address. Never here: places to listen at (ListeningHost.swift).
+// SocketAddress+Text.swift: formats the remote address of a connection.
+// Belongs here: the canonical text of an address. Never here: listen addresses (ListeningHost.swift).
 
 import NIOCore
 
 extension SocketAddress {
     /// The IP address; nil for a Unix socket.
     ///
-    /// A socket for both families has IPv4 clients as `::ffff:10.0.0.2`. They are `10.0.0.2` here, as in certificates.
+    /// A dual-stack socket reports an IPv4 client as `::ffff:10.0.0.2`; this returns `10.0.0.2`, as in certificates.
     var hostText: String? {
         guard let text = ipAddress else { return nil }
         let prefix = "::ffff:"
-        // Without dots it is an address of IPv6 that only begins so.
+        // Without dots, this is a real IPv6 address that merely starts with the prefix.
         guard text.hasPrefix(prefix), text.contains(".") else { return text }
         return String(text.dropFirst(prefix.count))
     }

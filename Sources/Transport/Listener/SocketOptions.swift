@@ -1,5 +1,5 @@
-// SocketOptions.swift: options of sockets for which NIO has no name.
-// Belongs here: their numbers. Never here: who sets them.
+// SocketOptions.swift: socket options that NIO does not define.
+// Belongs here: their constants. Never here: setting them.
 
 import NIOCore
 
@@ -10,9 +10,9 @@ import NIOCore
 #endif
 
 extension NIOBSDSocket.Option {
-    /// Several sockets may listen on one port; the kernel shares connections out among them.
+    /// Lets several sockets listen on one port; the kernel distributes connections among them.
     static var reusePort: NIOBSDSocket.Option { NIOBSDSocket.Option(rawValue: SO_REUSEPORT) }
-    /// The most bytes that a TCP socket accepts beyond those it has sent.
+    /// Limits the unsent bytes that the kernel buffers for a TCP socket.
     static var unsentBytesMax: NIOBSDSocket.Option {
         NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
     }

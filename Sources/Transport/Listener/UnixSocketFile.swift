@@ -1,6 +1,6 @@
 // UnixSocketFile.swift: the file that a Unix socket leaves in the file system.
-// Belongs here: one left behind by a crash makes room, one in use does not. Never here: listening
-// (Listener.swift). Who may connect is a matter of the file's permissions: the umask's, until somebody changes them.
+// Belongs here: removing a stale file after a crash, and preserving permissions. Never here: listening
+// (Listener.swift). The file's permissions control who may connect; by default they follow the umask.
 
 #if canImport(Glibc)
     import Glibc
@@ -10,21 +10,20 @@
 import Synchronization
 
 struct UnixSocketFile: Sendable {
-    /// Who may connect.
     private struct Access {
         let mode: mode_t
         let owner: uid_t
         let group: gid_t
     }
 
-    /// What the files of sockets that this process has closed had, by path.
+    /// The permissions and owners of the socket files that this process has closed, by path.
     private static let closed = Mutex<[String: Access]>([:])
-    /// The longest path the kernel takes.
+    /// The longest socket path that the kernel accepts.
     static let pathBytesMax = 107
 
     let path: String
 
-    /// Makes sure that a socket can be bound at `path`.
+    /// Checks that a socket can be bound at `path`, and removes a stale socket file there.
     init(_ path: String) throws(TransportError) {
         self.path = path
         guard path.utf8.count <= Self.pathBytesMax else {
@@ -43,7 +42,7 @@ struct UnixSocketFile: Sendable {
         unlink(path)
     }
 
-    /// Notes who may connect; to be called before the socket is closed, for its file goes then.
+    /// Saves the file's permissions and owners; call this before closing the socket, which removes the file.
     func saveAccess() {
         var info = stat()
         guard lstat(path, &info) == 0, info.st_mode & S_IFMT == S_IFSOCK else { return }
@@ -51,27 +50,27 @@ struct UnixSocketFile: Sendable {
         Self.closed.withLock { $0[path] = access }
     }
 
-    /// Removes the file of a socket that was closed; one that is gone already is no error.
+    /// Removes the file of a closed socket, if it still exists.
     func remove() {
         unlink(path)
     }
 
-    /// Gives the file the permissions and owners of the last one here, if this process closed that, as far as it may.
+    /// Restores the permissions and owners that `saveAccess` saved for this path, as far as the process is allowed to.
     ///
-    /// Whoever sets them, as a unit's ExecStartPost, does so once for a process, in which a node may start anew.
-    /// - Parameter mode: of the first file; nil leaves it to the umask.
+    /// A script such as systemd's ExecStartPost sets them once per process, but a node can restart within the process.
+    /// - Parameter mode: the permissions to set if none were saved; nil leaves them to the umask.
     func restoreAccess(else mode: UInt32? = nil) {
         guard let access = Self.closed.withLock({ $0.removeValue(forKey: path) }) else {
             if let mode { _ = chmod(path, mode) }
             return
         }
-        // One by one: a process that may not give the file away may still choose among its own groups.
+        // Separate calls, because a process that may not change the owner may still be allowed to change the group.
         _ = chown(path, .max, access.group)
         _ = chown(path, access.owner, .max)
         _ = chmod(path, access.mode)
     }
 
-    /// Whether somebody accepts connections there.
+    /// Whether a process may be listening at `path`; false only if a connection is refused.
     private static func isServed(_ path: String) -> Bool {
         #if canImport(Glibc)
             let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)

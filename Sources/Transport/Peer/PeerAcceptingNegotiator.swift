@@ -1,6 +1,6 @@
-// PeerAcceptingNegotiator.swift: the acceptor's side of the hello.
-// Belongs here: the order of checks, the answer. Never here: membership (the caller's
-// `peerAdmits`), counting (PeerRegistry.swift).
+// PeerAcceptingNegotiator.swift: the accepting side of the peer handshake.
+// Belongs here: the order of checks, the response. Never here: membership (`PeerHandler.peerAdmits`), counting
+// connections (PeerRegistry.swift).
 
 import Calls
 import NIOCore
@@ -11,7 +11,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
     private let address: String
     private let host: String
     private var inspection = TLSInspection()
-    /// Its place among the connections that have not said hello; nil once it has.
+    /// The ID of this connection among the registry's pending handshakes; nil once the handshake has ended.
     private var handshakeID: Int?
     private var hasFailed = false
 
@@ -22,7 +22,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         self.host = host
     }
 
-    /// Counts the connection until it has said hello; on its loop.
+    /// Registers the connection as a pending handshake; call this on the connection's loop.
     func begin(on channel: any Channel) {
         let negotiator = NIOLoopBound(self, eventLoop: channel.eventLoop)
         handshakeID = registry.beginHandshake {
@@ -30,7 +30,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         }
     }
 
-    /// Gives its place to a newer connection, unless it has said hello by now.
+    /// Closes the connection to admit a newer one, unless its handshake has ended meanwhile.
     private func evict(_ channel: any Channel) {
         guard handshakeID != nil else { return }
         failed("too many connections without a handshake; is something else using the peer port?")
@@ -44,7 +44,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
     func opening() -> ByteBuffer? { nil }
 
     func secured(_ event: TLSHandshakeEvent) -> String? {
-        // Told in the answer, so that the operator on the other side can read it too.
+        // A certificate fault is sent in the hello response, so that it also appears in the dialer's log.
         inspection = event.inspection
         guard event.applicationProtocol == "\(PeerWire.applicationProtocol)" else {
             return "it did not ask for \(PeerWire.applicationProtocol) by ALPN; is it a member?"
@@ -72,7 +72,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         return .open(connection, reply: encodeResponse(nil, version: version, "welcome"))
     }
 
-    /// The checks in the order in which their answers help: protocol, certificate, cluster, member.
+    /// Checks protocol, certificate, cluster and member, in the order that gives the most useful error.
     private func admission(_ hello: PeerHello) -> PeerAdmission {
         let own = settings.identity
         let versions = PeerHello.versions
@@ -125,7 +125,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         _ hello: PeerHello, _ refusal: PeerRefusal, _ text: String
     ) -> PeerHandshakeOutcome {
         handshakeEnded()
-        // Refused members keep trying: the log hears of each no more often than of other failures.
+        // Refused members keep retrying, so these reports are rate-limited like other failures.
         let key = "\(host) \(hello.from) \(hello.channel.rawValue) \(refusal)"
         if let count = registry.refusals.count(key, at: registry.now) {
             let counted = count == 1 ? text : "\(text) (\(count) times)"
@@ -143,7 +143,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
 
     func reply(to fault: PeerFault) -> ByteBuffer? {
         switch fault {
-        // Whoever does not say the magic words would not understand the answer.
+        // The remote side does not speak the peer protocol, so it would not understand a response.
         case .notAPeer, .tlsOnPlain: nil
         default: encodeResponse(.malformed, version: PeerHello.versions.upperBound, "\(fault)")
         }
@@ -155,16 +155,16 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
 
     func failed(_ reason: String) {
         handshakeEnded()
-        // What comes after the first failure follows from it.
+        // Report only the first failure, since later ones are its consequences.
         guard !hasFailed else { return }
         hasFailed = true
-        // By reason too, so that a port scanner does not hide a member on the same host.
+        // The key includes the reason, so that a port scanner does not suppress reports of a member on its host.
         let key = "\(host) \(reason.filter { !$0.isNumber }.prefix(80))"
         guard let count = registry.failures.count(key, at: registry.now) else { return }
         settings.report(.handshakeFailed(address: address, reason: reason, count: count))
     }
 
-    /// The connection no longer counts as one that has not said hello.
+    /// Removes the connection from the registry's pending handshakes.
     func handshakeEnded() {
         guard let handshakeID else { return }
         self.handshakeID = nil

@@ -1,12 +1,11 @@
-// PeerBackoff.swift: how long a link waits before it tries again.
-// Belongs here: arithmetic on time and a seed. Never here: timers.
-// Waits are drawn from the upper half of each step, so that members that lost each other at the same
-// moment do not meet again at the same moment.
+// PeerBackoff.swift: exponential backoff with jitter between a link's connection attempts.
+// Belongs here: computing delays. Never here: timers.
+// Each delay is random within the upper half of its step, so that members do not reconnect in lockstep.
 
 struct PeerBackoff {
     private let minNanoseconds: Int64
     private let maxNanoseconds: Int64
-    /// The longest wait after a failure that lasts.
+    /// The maximum delay after a persistent failure (see `PeerError.isPersistent`).
     private let persistentMaxNanoseconds: Int64
     private var step: Int64 = 0
     private var seed: UInt64
@@ -21,14 +20,12 @@ struct PeerBackoff {
         self.seed = seed
     }
 
-    /// A good connection was had: the next wait is none.
+    /// Restarts the backoff, so that the next delay is zero.
     mutating func reset() {
         step = 0
     }
 
-    /// The wait before the next attempt.
-    ///
-    /// - Parameter isPersistent: whether the last one failed for a reason that lasts.
+    /// Returns the delay before the next attempt, in nanoseconds; a persistent failure allows a longer delay.
     mutating func next(isPersistent: Bool = false) -> Int64 {
         let longest = isPersistent ? persistentMaxNanoseconds : maxNanoseconds
         let wait = min(step, longest)

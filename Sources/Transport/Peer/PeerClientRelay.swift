@@ -1,30 +1,30 @@
-// PeerClientRelay.swift: clients at the port for members, where a member's certificate makes one a client too.
-// Belongs here: telling them by their first bytes, leading them to the port for clients. Never here: who may
-// (PeerTLS.swift), what is served.
-// Members are served by the one loop that also decides, clients by others: so bytes are passed on, and nothing more.
+// PeerClientRelay.swift: relays clients that connect to the peer port with a member's certificate.
+// Belongs here: recognizing clients by their first bytes, and relaying them to the client listener. Never here:
+// authentication (PeerTLS.swift), serving requests.
+// Peer connections share the replica's event loop, so it only copies the bytes, and other loops serve the requests.
 
 import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Where clients that come to the port for members are served.
+/// Relays client connections from the peer port to the client listener.
 public final class PeerClientRelay: Sendable {
     private let address: ListenerAddress
     private let countMax: Int
     private let count = Atomic<Int>(0)
 
-    /// - Parameter address: the listener for clients, without TLS.
+    /// Creates a relay to `address`, a client listener without TLS, for up to `countMax` connections.
     public init(servedAt address: ListenerAddress, countMax: Int = PeerLimits().relayedClientsMax) {
         self.address = address
         self.countMax = countMax
     }
 
-    /// Whether a connection begins as HTTP/2 does, whose first line no hello has.
+    /// Whether the bytes start like the HTTP/2 preface, which a peer hello never does.
     static func isHTTP2Preface(_ received: ByteBuffer) -> Bool {
         received.readableBytesView.starts(with: "PRI ".utf8)
     }
 
-    /// Joins a connection with a new one to the listener; on its loop.
+    /// Connects to the client listener and relays `channel` to it, starting with `bytes`; call on the channel's loop.
     func connect(_ channel: any Channel, first bytes: ByteBuffer) {
         guard count.wrappingAdd(1, ordering: .relaxed).newValue <= countMax else {
             count.wrappingSubtract(1, ordering: .relaxed)
@@ -69,12 +69,12 @@ public final class PeerClientRelay: Sendable {
     }
 }
 
-/// Writes what one connection says to another one of the same loop, no faster than that takes it.
+/// Copies one channel's input to another channel on the same loop, with backpressure.
 private final class RelayHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private var other: (any Channel)?
-    /// What came before there was another one.
+    /// Bytes received before the other channel was connected.
     private var held = ByteBuffer()
     private var context: ChannelHandlerContext?
 
@@ -100,13 +100,13 @@ private final class RelayHandler: ChannelInboundHandler {
         other.writeAndFlush(bytes, promise: nil)
         guard !other.isWritable else { return }
         setReading(false)
-        // An empty write ends when all before it have.
+        // An empty write completes once all earlier writes have completed.
         let relay = NIOLoopBound(self, eventLoop: context.eventLoop)
         other.writeAndFlush(ByteBuffer()).whenComplete { _ in relay.value.setReading(true) }
     }
 
     private func setReading(_ isOn: Bool) {
-        // On a channel that is closing this fails, and means nothing any more.
+        // This fails only on a closing channel, where it no longer matters.
         context?.channel.setOption(.autoRead, value: isOn).whenFailure { _ in }
     }
 

@@ -1,17 +1,17 @@
-// PeerConnection.swift: one connection to another member, as the server holds it.
-// Belongs here: what may be done with it. Never here: bytes (PeerSession.swift).
+// PeerConnection.swift: the server's handle for one connection to another member.
+// Belongs here: the public operations. Never here: socket I/O (PeerSession.swift).
 
 public import Calls
 public import NIOCore
 
-/// What is known of the other side once its hello or answer is believed.
+/// What a successful handshake established about the remote member.
 struct PeerHandshakeInfo {
     var channel: PeerChannel
     var member: UInt64
     var version: UInt16
     /// Nil when this side dialed.
     var hello: PeerHello?
-    /// What it showed, where certificates name members.
+    /// The dialer's certificate, if certificates identify individual members.
     var certificate: PeerCertificate?
 }
 
@@ -23,15 +23,15 @@ public final class PeerConnection: Sendable {
     public let member: UInt64
     /// The protocol version both sides speak, for frames whose contents depend on it.
     public let version: UInt16
-    /// What the member that connected said about itself; nil when this side dialed.
+    /// The hello that the remote member sent; nil when this side dialed.
     public let hello: PeerHello?
-    /// The certificate that the member showed which connected; nil where certificates don't tell members apart.
+    /// The remote member's certificate; nil when this side dialed, or if certificates do not identify members.
     public let certificate: PeerCertificate?
-    /// Where the other end is: its URL when dialed, else its IP address and port.
+    /// The remote address: the URL when this side dialed, otherwise the IP address and port.
     public let address: String
-    /// Whether this side asked for the connection.
+    /// Whether this side initiated the connection.
     public let isDialed: Bool
-    /// The loop on which everything about the connection is called.
+    /// The event loop on which all callbacks for this connection run.
     public let eventLoop: any EventLoop
 
     private let outbox: PeerOutbox
@@ -52,18 +52,17 @@ public final class PeerConnection: Sendable {
         stateBox = .makeEmptyBox(valueType: AnyObject.self, eventLoop: session.eventLoop)
     }
 
-    /// The handler's own state of the connection; only on its event loop.
+    /// State that the handler attaches to the connection; access it only on `eventLoop`.
     public var state: AnyObject? {
         get { stateBox.value }
         set { stateBox.value = newValue }
     }
 
-    /// Queues frames, all or none, in order; false when the queue is full or the connection over.
+    /// Queues all frames in order, or none; returns false if the queue is full or the connection is closed.
     ///
-    /// From any thread. Kinds are 1 to 255; a frame must not exceed the channel's limit. An empty
-    /// queue takes frames of any number of bytes.
-    ///
-    /// - Parameter excess: how many bytes beyond the queue's bound these frames may go.
+    /// Callable from any thread. Kinds are 1 to 255, and a frame must not exceed the channel's limit. An empty queue
+    /// accepts frames of any total size.
+    /// - Parameter excess: the number of bytes by which these frames may exceed the queue's limit.
     public func send(_ frames: [(kind: UInt8, payload: [UInt8])], excess: Int = 0) -> Bool {
         for frame in frames {
             precondition(frame.kind != PeerWire.pingKind, "kind 0 is the transport's own")
@@ -86,25 +85,25 @@ public final class PeerConnection: Sendable {
         send([(kind, payload)])
     }
 
-    /// Writes what is queued, as far as the socket takes it, before the loop's present task ends.
+    /// Writes queued frames now, as far as the socket accepts them, without waiting for the current task to end.
     ///
-    /// Only on the connection's loop, for a task that lasts long. Called again and again it also sends the pings that
-    /// the loop can't: else the other side would take this one for dead.
+    /// Call this on the connection's loop during a long task. Repeated calls also send the pings that the blocked
+    /// loop's timer cannot, so that the peer does not time out the connection.
     public func flush() {
         eventLoop.preconditionInEventLoop()
         session.flush()
     }
 
-    /// Whether the queue has room; after a refused `send`, `peerDrained` tells when it has.
+    /// Whether the queue is below its limit; after a refused `send`, `peerDrained` signals free space.
     public var isWritable: Bool { outbox.isWritable }
 
-    /// Whether the connection stands.
+    /// Whether the connection is open.
     public var isOpen: Bool { outbox.isOpen }
 
-    /// Closes the connection, from any thread; `peerClosed` follows, never from inside this call.
+    /// Closes the connection, from any thread; `peerClosed` is called later, never from inside this call.
     ///
-    /// Frames still queued are lost: of an exchange that ends, the side that got the last frame
-    /// closes. On the connection's loop no frame is delivered after this.
+    /// Queued frames are lost, so the side that receives the last frame of an exchange should be the one to close. When
+    /// this is called on the connection's loop, no further frame is delivered.
     public func close() {
         close(reason: "this side closed it")
     }
@@ -114,25 +113,23 @@ public final class PeerConnection: Sendable {
         onLoop { $0.close(reason: reason) }
     }
 
-    /// Writes what is queued as far as the socket takes it, and breaks the connection, from any thread.
+    /// Writes as many queued frames as the socket accepts, then aborts with a TCP reset; callable from any thread.
     ///
-    /// For a member that seems to hear this one, and is not heard: it learns of the end at once. `peerClosed` follows
-    /// here, too.
+    /// In an asymmetric partition, a peer that still receives from this member learns of the close immediately.
+    /// `peerClosed` is called as after `close`.
     public func reset() {
         onLoop { $0.reset(reason: "the other side was unresponsive for too long") }
     }
 
-    /// Reads no more until `resumeReading`, so that the sender has to wait; from any thread.
+    /// Stops reading until `resumeReading`, which applies backpressure to the sender; callable from any thread.
     ///
-    /// Frames that were already read wait too, and come when reading goes on or the connection ends.
-    /// Silence of the other side is not noticed meanwhile.
+    /// Frames already read are delivered when reading resumes or the connection closes. An unresponsive peer is not
+    /// detected while reading is paused.
     public func pauseReading() {
         onLoop { $0.pause() }
     }
 
-    /// Reads on; from any thread.
-    ///
-    /// Frames that waited follow, never from inside this call.
+    /// Resumes reading, from any thread; buffered frames are delivered later, never from inside this call.
     public func resumeReading() {
         eventLoop.execute { [session] in session.resume() }
     }

@@ -1,17 +1,17 @@
-// PeerDialer.swift: connects to another member once.
-// Belongs here: TCP, and one answer for every attempt. Never here: trying again (PeerLink.swift), DNS
+// PeerDialer.swift: a single attempt to connect to another member.
+// Belongs here: connecting, with one result per attempt. Never here: retries (PeerLink.swift), DNS
 // (PeerResolver.swift).
 
 public import Calls
 import NIOCore
 import NIOPosix
 
-/// Connects to another member once: for snapshots, and for questions of a new member.
+/// Connects to another member without retries, for snapshots and for the requests of a bootstrapping member.
 public enum PeerDialer {
     /// Connects, and calls `done` once, on an event loop.
     ///
-    /// `member` is the one meant, 0 for any. On success `done` comes before the handler's
-    /// `peerConnected`, so that it can set the connection's `state`.
+    /// `member` is the expected member ID, or 0 for any. On success `done` runs before the handler's `peerConnected`,
+    /// so that it can set the connection's `state`.
     public static func connect(
         to url: PeerURL, member: UInt64, channel: PeerChannel, settings: PeerSettings,
         done: @escaping @Sendable (Result<PeerConnection, PeerError>) -> Void
@@ -23,7 +23,7 @@ public enum PeerDialer {
     }
 }
 
-/// One attempt to connect; of `opened` and `failed` exactly one is called, `closed` after `opened`.
+/// One connection attempt, which calls either `failed`, or `opened` and later `closed`.
 struct PeerDial: Sendable {
     var url: PeerURL
     var member: UInt64
@@ -32,9 +32,9 @@ struct PeerDial: Sendable {
     var failed: @Sendable (PeerError) -> Void
     var closed: @Sendable (PeerConnection) -> Void
 
-    /// Begins; nothing is called from inside this call, for the caller may hold locks.
+    /// Starts the attempt; no callback runs inside this call, because the caller may hold locks.
     ///
-    /// - Returns: the addresses, which the attempt waits for: it ends when they fail.
+    /// - Returns: the promise of the address lookup; failing it cancels an attempt that still waits for addresses.
     @discardableResult
     func start(
         on loop: any EventLoop, _ settings: PeerSettings
@@ -91,8 +91,7 @@ struct PeerDial: Sendable {
         }
     }
 
-    /// Handlers are added when the connection stands: of a name with two addresses NIO tries both,
-    /// and only one attempt may be heard of.
+    /// Adds handlers only once connected, since NIO may race several addresses and only the winner may report a result.
     private func startHandshake(on channel: any Channel, _ settings: PeerSettings) {
         let negotiator = PeerDialingNegotiator(self, settings: settings)
         guard channel.isActive else {
@@ -104,7 +103,7 @@ struct PeerDial: Sendable {
             let handshake = try PeerSockets.install(
                 negotiator, on: channel, settings: settings, address: url.description,
                 role: url.isTLS ? .dialing(host: url.certifiedHost) : nil, remoteIP: nil)
-            // TLS may have failed before the handshake was there to hear of it.
+            // TLS may have failed and closed the channel before the handshake handler was added.
             if !channel.isActive { handshake.end() }
         } catch {
             negotiator.failed("\(error)")
@@ -126,8 +125,7 @@ struct PeerDial: Sendable {
     }
 }
 
-/// Addresses that were looked up already: NIO tries one after the other, IPv6 first, and does not
-/// wait long for one that is silent.
+/// Passes resolved addresses to NIO's Happy Eyeballs, which tries IPv6 first and soon skips unresponsive addresses.
 private struct KnownAddresses: Resolver, Sendable {
     let loop: any EventLoop
     let addresses: [SocketAddress]

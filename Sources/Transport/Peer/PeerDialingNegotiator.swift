@@ -1,6 +1,5 @@
-// PeerDialingNegotiator.swift: the dialer's side of the hello.
-// Belongs here: what is said, and whether the answer comes from the member meant. Never here:
-// connecting (PeerDialer.swift).
+// PeerDialingNegotiator.swift: the dialing side of the peer handshake.
+// Belongs here: sending the hello, and checking who responded. Never here: connecting (PeerDialer.swift).
 
 import Calls
 import NIOCore
@@ -8,7 +7,7 @@ import NIOCore
 final class PeerDialingNegotiator: PeerNegotiator {
     private let dial: PeerDial
     private let settings: PeerSettings
-    /// Whether this side is content with TLS: the other one may still refuse the certificate that it was shown.
+    /// Whether the TLS handshake completed on this side; the peer may still reject this member's certificate.
     private var isSecured = false
 
     init(_ dial: PeerDial, settings: PeerSettings) {
@@ -81,7 +80,7 @@ final class PeerDialingNegotiator: PeerNegotiator {
     func closed(_ connection: PeerConnection) { dial.closed(connection) }
 
     func failed(_ reason: String) {
-        // OpenSSL's words for a certificate that this side does not believe, and for ours that the other does not.
+        // These OpenSSL messages mean that we rejected the peer's certificate, or that the peer rejected ours.
         let isUntrusted =
             isSecured || reason.contains("certificate verify failed") || reason.contains(" alert ")
         dial.failed(

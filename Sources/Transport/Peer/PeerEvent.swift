@@ -1,6 +1,5 @@
-// PeerEvent.swift: what the connections between members report, and why one could not be made.
-// Belongs here: one case per kind of report, with text that says what to do. Never here: secrets,
-// contents of frames.
+// PeerEvent.swift: the log events and errors of peer connections.
+// Belongs here: one case per kind of event, with an actionable message. Never here: secrets, frame contents.
 
 public import Calls
 
@@ -10,29 +9,29 @@ public import Calls
     import Musl
 #endif
 
-/// Something an operator may want to know about connections between members.
+/// An event on a peer connection that is logged for the operator.
 public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
-    /// A connection stands; `isDialed` tells which side asked for it.
+    /// A connection was established; `isDialed` is true if this side initiated it.
     case connected(member: UInt64, channel: PeerChannel, address: String, isDialed: Bool)
-    /// A connection that stood is gone.
+    /// An established connection was closed.
     case lost(member: UInt64, channel: PeerChannel, address: String, reason: String)
     /// A member that connected was refused.
     case refused(member: UInt64, channel: PeerChannel, address: String, PeerRefusal, String)
-    /// Connections from an address broke before they stood; `count` since the last report of it.
+    /// Inbound connections from an address failed during the handshake, `count` times since the last report.
     case handshakeFailed(address: String, reason: String, count: Int)
     /// The system could not accept a connection.
     case acceptFailed(DescriptorShortage)
-    /// A member could not be reached; `count` attempts since the last report of it.
+    /// A member could not be reached, in `count` attempts since the last report.
     case dialFailed(member: UInt64, channel: PeerChannel, PeerError, count: Int)
     /// Changed certificate files could not be loaded; the old ones stay in use.
     case certificateReloadFailed(reason: String)
-    /// Changed certificate files are in use, or files should be looked at.
+    /// A notice that changed certificate files were loaded, or a warning about them.
     case certificates(String)
 
     /// One line for the log.
     public var description: String {
         switch self {
-        // Bitnami's start script waits for etcd's words.
+        // Bitnami's start script waits for this exact etcd log message.
         case .connected(let member, .log, let address, isDialed: true):
             "established TCP streaming connection with remote peer \(Self.hex(member)) at \(address)"
         case .connected(let member, let channel, let address, let isDialed):
@@ -56,10 +55,9 @@ public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// A member id as etcd writes it.
+    /// Formats an ID in hexadecimal, as etcd does.
     static func hex(_ member: UInt64) -> String { String(member, radix: 16) }
 
-    /// How many more there were since the last report.
     private static func others(_ count: Int) -> String {
         count == 1 ? "" : " and \(count - 1) more from there"
     }
@@ -69,29 +67,29 @@ public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
 
 /// Why there is no connection to a member.
 public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// No TCP connection came about.
+    /// The TCP connection could not be established.
     case unreachable(url: String, reason: String)
     /// TLS or the hello failed.
     case handshake(url: String, reason: String)
-    /// One side does not believe the other's certificate, or ended the connection once it had seen it.
+    /// One side rejected the other's certificate, or the peer closed the connection right after the TLS handshake.
     case untrusted(url: String, reason: String)
-    /// The member refused.
+    /// The remote member refused the hello.
     case refusedByPeer(url: String, PeerRefusal, String)
-    /// What the member says about itself is not what was expected.
+    /// The hello response has an unexpected protocol version, member ID or cluster ID.
     case refusedByUs(url: String, PeerRefusal, String)
     /// The URL is https and no certificate is configured.
     case noCertificate(url: String)
 
-    /// Whether it lasts until somebody changes a certificate, a setting or the program.
+    /// Whether the error will recur until an operator changes a certificate, a setting or the binary.
     ///
-    /// Each attempt costs both sides a handshake.
+    /// Such errors are retried less often, because each attempt costs both sides a handshake.
     var isPersistent: Bool {
         switch self {
         case .untrusted: true
         case .refusedByPeer(_, let refusal, _), .refusedByUs(_, let refusal, _):
             switch refusal {
             case .wrongCluster, .removedMember, .versionMismatch, .malformed, .notAllowed: true
-            // The tables of members may be about to change.
+            // A pending membership change or a completed startup may resolve these refusals.
             case .wrongMember, .unknownMember, .busy: false
             }
         case .unreachable, .handshake, .noCertificate: false

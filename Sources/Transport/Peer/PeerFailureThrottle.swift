@@ -1,17 +1,17 @@
-// PeerFailureThrottle.swift: which failures are reported, so that one broken member does not fill the log.
-// Belongs here: counting per key and time. Never here: what a failure is.
-// Bounded: of more keys than are kept, the one reported longest ago is forgotten.
+// PeerFailureThrottle.swift: rate-limits failure reports, so that one broken member does not flood the log.
+// Belongs here: counting per key and interval. Never here: what counts as a failure.
+// The number of keys is bounded; the least recently reported key is evicted.
 
 import Synchronization
 
-/// Counts failures by a key, and says when one is to be reported.
+/// Counts failures by key, and decides which ones to report.
 package final class PeerFailureThrottle: Sendable {
     private struct Entry {
         var key: String
-        /// When the present interval began, and how many failures of it were reported.
+        /// When the current interval began; `reported` counts the reports in that interval.
         var intervalStart: Int64
         var reported: Int
-        /// Failures that were not.
+        /// Failures since the last report.
         var suppressed: Int
     }
 
@@ -19,13 +19,13 @@ package final class PeerFailureThrottle: Sendable {
     private let reportsMax: Int
     private let entries = Mutex<[Entry]>([])
 
-    /// - Parameter reportsMax: so many failures of one key are reported in an interval.
+    /// Allows `reportsMax` reports per key and interval.
     package init(intervalNanoseconds: Int64, reportsMax: Int = 1) {
         self.intervalNanoseconds = intervalNanoseconds
         self.reportsMax = reportsMax
     }
 
-    /// Counts a failure; the failures since the last report when one is due now, else nil.
+    /// Counts a failure; returns the number of failures since the last report if a report is due, otherwise nil.
     package func count(_ key: String, at now: Int64) -> Int? {
         entries.withLock { entries in
             guard let index = entries.firstIndex(where: { $0.key == key }) else {
@@ -46,7 +46,7 @@ package final class PeerFailureThrottle: Sendable {
             let count = entry.suppressed + 1
             entry.suppressed = 0
             entry.reported += 1
-            // The end of the list is the newest report.
+            // Keep the list ordered by last report, for eviction.
             entries.remove(at: index)
             entries.append(entry)
             return count

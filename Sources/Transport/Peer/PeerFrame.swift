@@ -1,15 +1,13 @@
-// PeerFrame.swift: frames out of the bytes of one connection, and bytes out of frames.
-// Belongs here: cutting, checking, joining. Never here: what a kind means.
-// A frame that arrives in one piece is a slice of what was read. Any other is copied once, into a
-// buffer made for its whole length as soon as that is known; so memory stays below one frame's
-// limit and one read.
+// PeerFrame.swift: encodes and decodes the frames of a peer connection.
+// Belongs here: framing and checksums. Never here: the meaning of frame kinds.
+// A frame that arrives in one read is a slice of the read buffer. Any other frame is copied once, into a buffer of its
+// full length, so memory use stays below the frame limit plus one read.
 
 import NIOCore
 
-/// A frame to send.
 typealias PeerOutgoing = (kind: UInt8, payload: [UInt8])
 
-/// A frame that came, already checked.
+/// A received frame whose length and checksum are verified.
 struct PeerIncoming: Equatable {
     var kind: UInt8
     var payload: ByteBuffer
@@ -17,19 +15,17 @@ struct PeerIncoming: Equatable {
 
 struct PeerFrameDecoder {
     private let frameBytesMax: Int
-    /// What was read and not looked at yet.
+    /// Received bytes that are not parsed yet.
     private var input = ByteBuffer()
-    /// A frame of which the rest is still to come, from its length on.
+    /// The bytes of an incomplete frame, including its header.
     private var partial = ByteBuffer()
 
     init(frameBytesMax: Int) {
         self.frameBytesMax = frameBytesMax
     }
 
-    /// Whether bytes of an unfinished frame are kept.
     var isInsideFrame: Bool { partial.readableBytes + input.readableBytes > 0 }
 
-    /// Takes bytes that were read.
     mutating func append(_ bytes: ByteBuffer) {
         if input.readableBytes == 0 {
             input = bytes
@@ -38,7 +34,7 @@ struct PeerFrameDecoder {
         }
     }
 
-    /// The next frame; nil when its bytes have not all come.
+    /// Returns the next frame; nil if it has not fully arrived.
     mutating func next() throws(PeerFault) -> PeerIncoming? {
         if partial.readableBytes == 0 {
             guard input.readableBytes > 0 else { return nil }
@@ -58,19 +54,19 @@ struct PeerFrameDecoder {
                 return try check(&frame, length: length)
             }
         }
-        // What was read is let go as soon as nothing of it is needed.
+        // Release the read buffer as soon as it is consumed.
         if input.readableBytes == 0 { input = ByteBuffer() }
         return nil
     }
 
-    /// Moves input to the partial frame until that has `count` bytes.
+    /// Moves bytes from `input` until `partial` has `count` bytes.
     private mutating func fill(to count: Int) {
         let missing = min(count - partial.readableBytes, input.readableBytes)
         guard missing > 0, var chunk = input.readSlice(length: missing) else { return }
         partial.writeBuffer(&chunk)
     }
 
-    /// The length of kind and payload once the frame's head has come.
+    /// The length of kind and payload; nil until the frame's header has arrived.
     private func frameLength(of buffer: ByteBuffer) throws(PeerFault) -> Int? {
         let start = buffer.readerIndex
         guard
@@ -78,7 +74,7 @@ struct PeerFrameDecoder {
         else { return nil }
         guard length > 0 else { throw .empty }
         guard length <= frameBytesMax else {
-            // "MART" read as a length.
+            // "MART", the start of a hello, read as a little-endian length.
             if length == 0x5452_414D { throw .secondHello }
             throw .tooLong(bytes: Int(length), max: frameBytesMax)
         }
@@ -106,7 +102,7 @@ enum PeerFrameEncoder {
         PeerWire.frameHeaderBytes + 1 + frame.payload.count
     }
 
-    /// Writes a frame; the one copy of its payload on this side.
+    /// Encodes a frame; this is the only copy of its payload on the sending side.
     static func write(_ frame: PeerOutgoing, to buffer: inout ByteBuffer) {
         let kind = frame.kind
         let first = withUnsafeBytes(of: kind) { PeerWire.checksum($0) }

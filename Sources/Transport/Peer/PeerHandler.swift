@@ -1,38 +1,36 @@
-// PeerHandler.swift: what the transport asks of, and tells, the server about its connections.
-// Belongs here: the protocol and what every connection has in common. Never here: an
-// implementation.
+// PeerHandler.swift: the callbacks from the peer transport to the server.
+// Belongs here: the protocol, and the settings that all connections share. Never here: an implementation.
 
 public import Calls
 public import NIOCore
 
-/// Handles the connections of this member.
+/// Handles this member's peer connections.
 ///
-/// All functions are called on event loops, those about one connection on its own loop, and must
-/// not block. For one connection the order is `peerConnected`, any number of `peerReceived` and
-/// `peerDrained`, then `peerClosed` once. Two connections of one member have no order between them:
-/// a newer one may be reported before the end of the one it replaces.
+/// All functions are called on event loops and must not block. For each connection the order is `peerConnected`, any
+/// number of `peerReceived` and `peerDrained`, then `peerClosed` once, all on that connection's loop. There is no order
+/// across connections: a new one may be reported before the one it replaces is closed.
 public protocol PeerHandler: AnyObject, Sendable {
-    /// What this member's data is, for others to judge by.
+    /// The origin and extent of this member's data, which is sent in its hello.
     var peerHistory: PeerHistory { get }
-    /// A member with a valid certificate has introduced itself; its cluster and member ids are not checked yet.
+    /// Called for a hello with a valid certificate, before its cluster and member IDs are checked.
     ///
-    /// - Parameter certificate: what it showed; nil where certificates don't tell members apart.
+    /// - Parameter certificate: the dialer's certificate; nil if certificates do not identify members.
     func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?)
-    /// What to tell a member that was removed from the cluster; nil if it was not.
+    /// Returns the refusal message for a dialer that was removed from the cluster; nil if it was not removed.
     ///
-    /// Asked whomever it means: others may have taken the places of all that it knew.
+    /// Called even if the hello addresses another member, since all members that the dialer knew may be replaced.
     func peerRemoval(of hello: PeerHello) -> String?
-    /// Whether a member that connects may; its cluster and the member it means are already checked.
+    /// Decides whether to admit a dialer; the hello's cluster ID and destination are already checked.
     ///
-    /// - Parameter certificate: what it showed; nil where certificates don't tell members apart.
+    /// - Parameter certificate: the dialer's certificate; nil if certificates do not identify members.
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission
-    /// A connection stands, whichever side asked for it.
+    /// Called when an inbound or outbound connection is established.
     func peerConnected(_ connection: PeerConnection)
-    /// A frame came; the payload shares memory with its neighbours: copy what is kept for long.
+    /// Called for each frame; the payload may be a slice of the read buffer, so copy it to keep it for long.
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer)
-    /// The connection is over; called in the loop turn in which this side learns it.
+    /// Called in the turn in which this side detects that the connection has closed.
     func peerClosed(_ connection: PeerConnection)
-    /// Sending was refused because the queue was full, and now half of it is free.
+    /// Called when the send queue is at most half full again after a refused `send`.
     func peerDrained(_ connection: PeerConnection)
 }
 
@@ -41,26 +39,25 @@ extension PeerHandler {
     public func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?) {}
 }
 
-/// What all connections of this member have in common.
+/// The settings shared by all peer connections of this member.
 public struct PeerSettings: Sendable {
-    /// Who this member is.
+    /// This member's identity.
     public var identity: PeerIdentity
-    /// Its certificates; nil leaves only http URLs.
+    /// This member's certificates; with nil, only URLs without TLS work.
     public var tls: PeerTLS?
     /// The event loops, which must run until all connections are closed.
     public var group: any EventLoopGroup
-    /// Where frames and news of connections go.
+    /// The receiver of frames and connection callbacks.
     public var handler: any PeerHandler
-    /// Where connections lead that speak as a client; nil refuses them.
+    /// The relay for clients that connect to the peer port; nil refuses them.
     public var clientRelay: PeerClientRelay?
-    /// The bounds.
+    /// The size limits and timeouts.
     public var limits: PeerLimits
-    /// Where reports for the log go; called on event loops.
+    /// Receives events for the log; called on event loops.
     public var report: @Sendable (PeerEvent) -> Void
-    /// Where the names in URLs are looked up.
     var resolver = PeerResolver.shared
 
-    /// Describes what all connections have in common.
+    /// Creates the settings.
     public init(
         identity: PeerIdentity, tls: PeerTLS?, group: any EventLoopGroup,
         handler: any PeerHandler, limits: PeerLimits = PeerLimits(),

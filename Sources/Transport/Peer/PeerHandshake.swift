@@ -1,38 +1,35 @@
-// PeerHandshake.swift: the first bytes of a connection, on either side, as a channel handler.
-// Belongs here: waiting for TLS and for the hello, the time limit, handing over to PeerSession.
+// PeerHandshake.swift: the channel handler for the handshake of a peer connection, on either side.
+// Belongs here: waiting for TLS and for the hello, the timeout, and starting the PeerSession.
 // Never here: who may connect (PeerAcceptingNegotiator.swift, PeerDialingNegotiator.swift).
-// A connection ends in exactly one of two ways here: the greeter's `opened`, or its `failed`.
+// Each handshake has exactly one outcome: the connection is opened, refused, relayed as a client, or fails.
 
 import NIOCore
 
-/// What an accepted and a dialed connection do differently; called on the connection's loop.
+/// The part of the handshake that differs between acceptor and dialer; called on the connection's loop.
 protocol PeerNegotiator: AnyObject {
-    /// Whether this side asked for the connection.
     var isDialed: Bool { get }
-    /// Where the other side's calls lead, if it may speak as a client.
+    /// The relay for a remote side that turns out to be a client; nil if clients are not accepted.
     var clientRelay: PeerClientRelay? { get }
-    /// What is said first; nil waits for the other side.
+    /// The first message to send; nil if the remote side sends first.
     func opening() -> ByteBuffer?
-    /// What TLS has against the other side; nil is nothing.
+    /// Checks the completed TLS handshake; returns the reason to reject the connection, or nil to continue.
     func secured(_ event: TLSHandshakeEvent) -> String?
-    /// Judges the other side's hello or answer.
+    /// Validates the remote side's hello or hello response.
     func received(
         _ body: ByteBuffer, make: (PeerHandshakeInfo) -> PeerConnection
     ) throws(PeerFault) -> PeerHandshakeOutcome
-    /// What to send to one whose hello cannot be read; nil is nothing.
+    /// The response to a malformed hello; nil to close without responding.
     func reply(to fault: PeerFault) -> ByteBuffer?
-    /// The hello is over, whatever came of it.
+    /// Called when the connection stops counting as a pending handshake, whatever the outcome.
     func handshakeEnded()
     func opened(_ connection: PeerConnection)
     func closed(_ connection: PeerConnection)
-    /// No connection came about.
     func failed(_ reason: String)
 }
 
-/// The verdict on a hello or an answer.
 enum PeerHandshakeOutcome {
     case open(PeerConnection, reply: ByteBuffer?)
-    /// The greeter has already told whom it concerns.
+    /// The negotiator has already reported the refusal.
     case close(reply: ByteBuffer?)
 }
 
@@ -95,7 +92,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
             return
         }
         waitsForTLS = false
-        // A client's first bytes tell the rest.
+        // This is probably a client; `channelRead` relays it once the HTTP/2 preface arrives.
         if event.applicationProtocol == "h2", event.inspection.fault == nil, negotiator.clientRelay != nil
         {
             return
@@ -159,7 +156,6 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         pipeline.removeHandler(self, promise: nil)
     }
 
-    /// Leads a client to where it is served.
     private func connect(_ context: ChannelHandlerContext, to clientRelay: PeerClientRelay) {
         finish()
         negotiator.handshakeEnded()
@@ -173,7 +169,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         context.fireChannelInactive()
     }
 
-    /// The channel is closed.
+    /// Fails an unfinished handshake because the channel has closed.
     func end() {
         guard !isFinished else { return }
         negotiator.failed(closeReason.text ?? closedText)

@@ -1,5 +1,5 @@
-// PeerHello+Bytes.swift: the first words of both sides as bytes; their layout is in PeerWire.swift.
-// Belongs here: reading and writing a hello and its answer. Never here: who is refused (PeerDirectory.swift).
+// PeerHello+Bytes.swift: the encoding of the hello and its response; PeerWire.swift documents the layout.
+// Belongs here: encoding and decoding. Never here: who is refused (PeerDirectory.swift).
 
 import Calls
 import NIOCore
@@ -18,7 +18,7 @@ extension PeerHello {
         self.channel = channel
         name = try PeerWire.readText(&rest)
         url = try PeerWire.readText(&rest)
-        // The first members that spoke this version end here, or behind the next number.
+        // The remaining fields are optional: an older sender's hello ends here or after the incarnation.
         if rest.readableBytes > 0 { history.incarnation = try PeerWire.read(&rest) }
         if rest.readableBytes > 0 {
             history.lastTerm = try PeerWire.read(&rest)
@@ -53,9 +53,8 @@ extension PeerHello {
     }
 }
 
-/// What the acceptor says to a hello.
 struct PeerHelloResponse: Equatable {
-    /// Nil is welcome.
+    /// Nil if the connection is accepted.
     var refusal: PeerRefusal?
     var version: UInt16
     var memberID: UInt64

@@ -1,57 +1,55 @@
-// PeerLimits.swift: every bound of a connection between members, with its reason.
+// PeerLimits.swift: the limits of peer connections, each with its reason.
 // Belongs here: numbers. Never here: the code that enforces them.
 
 public import Calls
 
-/// The bounds of connections between members; times in nanoseconds.
+/// The limits of peer connections.
 public struct PeerLimits: Sendable {
-    /// How long TCP may take to connect, and then TLS and hello together.
+    /// The timeout for the TCP connect, and separately for TLS and the hello together.
     public var handshakeNanoseconds: Int64 = 5_000_000_000
-    /// How long an attempt to connect waits for the first answer of DNS about a name, before the time for TCP begins.
+    /// The timeout for resolving a name that has no cached addresses, not included in the connect timeout.
     ///
-    /// A later answer serves the next attempt.
+    /// A late DNS response is cached for the next attempt.
     public var lookupNanoseconds: Int64 = 5_000_000_000
-    /// How long it waits for a new answer where an earlier one can be used.
+    /// How long an attempt waits for a fresh DNS response before it uses the cached addresses.
     public var lookupRefreshNanoseconds: Int64 = 2_000_000_000
     /// A side that has sent nothing for this long sends a ping.
     public var pingNanoseconds: Int64 = 2_000_000_000
-    /// A connection on which nothing came for this many ping times in a row is closed.
+    /// A connection is closed after receiving nothing for this many consecutive ping intervals.
     ///
-    /// Counted in pings and not in time: a member that was itself held up blames nobody.
+    /// Counting timer ticks instead of elapsed time keeps a local stall from being blamed on the peer.
     public var missedPingsMax = 3
-    /// The greatest frame of a channel: a log batch, a forwarded request, snapshot pages, an answer
-    /// to a new member.
+    /// The maximum frame size: a log batch, a forwarded request, snapshot pages, or a bootstrap response.
     public var frameBytesMax = PerChannel(
         log: 20 << 20, forward: 20 << 20, snapshot: 2 << 20, bootstrap: 1 << 20)
-    /// Bytes waiting for one connection above which no more are taken.
+    /// Bytes queued on one connection above which further frames are refused.
     public var queueBytesMax = PerChannel(
         log: 64 << 20, forward: 32 << 20, snapshot: 4 << 20, bootstrap: 4 << 20)
-    /// Accepted connections that have not said hello yet, per listener; beyond, the oldest is closed.
+    /// The maximum pending handshakes per listener; beyond it, the oldest is closed.
     public var pendingHandshakesMax = 64
-    /// Snapshot connections, and bootstrap connections, accepted at once per listener.
+    /// The maximum inbound snapshot connections per listener, and separately the maximum bootstrap connections.
     public var transfersMax = 8
-    /// Connections of clients at the peer port, where it takes any.
+    /// The maximum client connections relayed from the peer port.
     public var relayedClientsMax = 32
-    /// Accepted connections of all channels per listener.
+    /// The maximum inbound connections per listener, over all channels.
     public var acceptedMax = 256
-    /// The first wait of a link between attempts that fail; each next one is twice as long.
+    /// The initial delay between a link's failed attempts, which doubles after each attempt.
     public var backoffMinNanoseconds: Int64 = 20_000_000
     /// The longest wait between attempts.
     public var backoffMaxNanoseconds: Int64 = 1_000_000_000
-    /// The same on the log channel while the host is up and its member is not, or is starting.
+    /// The maximum delay on the log channel while the peer's host is up but the member is down or starting.
     ///
-    /// A member that starts with an empty disk learns of its cluster only from those that dial it.
+    /// It is short because a member with an empty disk learns of its cluster only from members that dial it.
     public var startingBackoffMaxNanoseconds: Int64 = 200_000_000
-    /// The same where the last one failed for a reason that lasts, as a certificate does.
+    /// The maximum delay after a persistent failure, such as a rejected certificate.
     public var persistentBackoffMaxNanoseconds: Int64 = 10_000_000_000
-    /// A connection that lasted this long was a good one: when it is lost, the next attempt is made
-    /// at once.
+    /// If a connection lasted this long, losing it resets the backoff, so the link reconnects immediately.
     public var stableNanoseconds: Int64 = 1_000_000_000
     /// The interval in which failed handshakes of one remote address are counted.
     public var failureReportNanoseconds: Int64 = 30_000_000_000
-    /// As many of them are reported in an interval; the rest is counted in the next report.
+    /// Failed handshakes reported per address and interval; the rest are counted in the next report.
     public var failureReportsMax = 3
-    /// Failed attempts of one link for one reason are reported no more often than this.
+    /// The minimum interval between reports of the same dial failure on one link.
     public var linkReportNanoseconds: Int64 = 30_000_000_000
 
     /// Makes the default limits.
@@ -88,22 +86,21 @@ public struct PeerLimits: Sendable {
     }
 }
 
-/// Bounds that are not for configuration.
+/// Limits that are not configurable.
 enum PeerBounds {
-    /// Bytes of frames made into one buffer and given to the socket before the next.
+    /// The approximate size of each buffer of frames that is written to the socket.
     static let writeBytes = 1 << 20
-    /// Bytes of frames that one connection gives to the socket in one turn of its loop.
+    /// Bytes that one connection may write per turn before it yields to other connections.
     static let writeBytesPerTurn = 8 << 20
-    /// Bytes in the socket's queue above which frames wait in ours.
+    /// Above `high` bytes in the NIO channel, frames stay in the session's queue until it drains below `low`.
     static let channelWaterMarks = (low: 256 << 10, high: 1 << 20)
-    /// The room for one read: it grows to the greatest while reads fill it.
+    /// The read buffer's size, which grows toward `max` while reads fill it.
     static let readBytes = (min: 4 << 10, first: 16 << 10, max: 256 << 10)
-    /// Remote addresses whose failures are counted at once.
+    /// The number of keys, such as remote addresses, that a `PeerFailureThrottle` tracks.
     static let failureAddressesMax = 256
-    /// Names looked up at once, each by a thread; more than a cluster has members that can all be unreachable.
+    /// Concurrent DNS lookups, one thread each; more than the number of members that can be unreachable at once.
     static let lookupsMax = 16
-    /// Names whose last answers are remembered.
+    /// Host names whose addresses are cached.
     static let namesMax = 256
-    /// Connections waiting to be accepted.
     static let acceptBacklog: Int32 = 128
 }

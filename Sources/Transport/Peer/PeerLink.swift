@@ -1,6 +1,6 @@
-// PeerLink.swift: keeps one connection to one member and channel up.
-// Belongs here: when to dial, and which URL. Never here: one attempt (PeerDialer.swift), what is
-// sent. Owner: the link's event loop.
+// PeerLink.swift: maintains a connection to one member on one channel, and reconnects when it is lost.
+// Belongs here: when to dial, and which URL. Never here: a single attempt (PeerDialer.swift), the data sent.
+// Owner: the link's event loop.
 //
 //     idle --start--> dialing --opened--> up --closed--> waiting or dialing
 //                     dialing --failed--> waiting --timer, dialNow--> dialing
@@ -9,7 +9,7 @@
 public import Calls
 import NIOCore
 
-/// A lasting connection to one member for one channel.
+/// An automatically reconnecting connection to one member on one channel.
 public final class PeerLink: Sendable {
     private struct State {
         var urls: [PeerURL]
@@ -17,11 +17,11 @@ public final class PeerLink: Sendable {
         var isStarted = false
         var isStopped = false
         var isDialing = false
-        /// What the last attempt waits, or waited, for before it connects.
+        /// The address lookup of the latest attempt; `stop` fails it to cancel the attempt.
         var addresses: EventLoopPromise<[SocketAddress]>?
         var backoff: PeerBackoff
         var retry: Scheduled<Void>?
-        /// Why the last attempt came to nothing, if it did.
+        /// The error of the last attempt; nil if it succeeded.
         var failure: PeerError?
         var connection: PeerConnection?
         var openedNanoseconds: Int64 = 0
@@ -37,9 +37,7 @@ public final class PeerLink: Sendable {
     private let loop: any EventLoop
     private let state: NIOLoopBoundBox<State>
 
-    /// Describes a link that begins to connect when it is started.
-    ///
-    /// The seed varies the waits between attempts.
+    /// Creates a link that connects once `start` is called; `seed` determines the backoff's jitter.
     public init(
         to member: UInt64, urls: [PeerURL], channel: PeerChannel, seed: UInt64,
         settings: PeerSettings
@@ -60,7 +58,7 @@ public final class PeerLink: Sendable {
             eventLoop: loop)
     }
 
-    /// Begins to connect, and goes on until `stop`; from any thread.
+    /// Starts connecting, and keeps reconnecting until `stop`; callable from any thread.
     public func start() {
         onLoop {
             guard !self.state.value.isStarted, !self.state.value.isStopped else { return }
@@ -69,7 +67,7 @@ public final class PeerLink: Sendable {
         }
     }
 
-    /// Closes the connection for good; from any thread.
+    /// Closes the connection and stops reconnecting permanently; callable from any thread.
     public func stop() {
         onLoop {
             self.state.value.isStopped = true
@@ -81,26 +79,25 @@ public final class PeerLink: Sendable {
         }
     }
 
-    /// Queues frames, all or none and together; false when not connected or the queue is full.
+    /// Queues all frames together, or none; returns false if the link is disconnected or the queue is full.
     ///
-    /// Only on the link's loop; see `PeerConnection.send`. Frames queued when the connection is lost
-    /// are lost with it.
+    /// Call this only on the link's loop; see `PeerConnection.send`. Queued frames are lost with the connection.
     public func send(_ frames: [(kind: UInt8, payload: [UInt8])]) -> Bool {
         connection?.send(frames) ?? false
     }
 
-    /// Whether the connection stands; only on the link's loop.
+    /// Whether the connection is open; read this only on the link's loop.
     public var isConnected: Bool { connection?.isOpen ?? false }
 
     /// Why the last attempt to connect failed; nil if it did not (only on the link's loop).
     package var failure: PeerError? { state.value.failure }
 
-    /// The present connection; only on the link's loop.
+    /// The current connection; read this only on the link's loop.
     public var connection: PeerConnection? { state.value.connection }
 
-    /// The URLs for the next attempts, which begin at once if there is no connection.
+    /// Replaces the URLs, and dials immediately if the link is disconnected.
     ///
-    /// A connection that stands is kept: it was made to the same member.
+    /// An open connection is kept, since it leads to the same member.
     public func update(urls: [PeerURL]) {
         onLoop {
             guard self.state.value.urls != urls else { return }
@@ -114,10 +111,10 @@ public final class PeerLink: Sendable {
         }
     }
 
-    /// Makes the next attempt now if the last one failed, for the member has been heard of; from any thread.
+    /// Retries a failed attempt immediately because the member is known to be up; callable from any thread.
     ///
-    /// The waits after it are no shorter. After a connection that was closed the wait stays: two members that close
-    /// each other's would else dial without a pause.
+    /// The backoff is not reset. The delay after an established connection closes is never skipped, since two members
+    /// that close each other's connections would otherwise redial in a tight loop.
     public func dialNow() {
         onLoop {
             guard self.state.value.failure != nil, let retry = self.state.value.retry else {
@@ -177,7 +174,7 @@ public final class PeerLink: Sendable {
     private func closed(_ connection: PeerConnection) {
         state.value.connection = nil
         guard !state.value.isStopped else { return }
-        // Two processes with one member's id would else take turns without a pause.
+        // Only a stable connection resets the backoff, or two processes with one ID would evict each other in a loop.
         let lasted = now - state.value.openedNanoseconds
         if lasted >= settings.limits.stableNanoseconds { state.value.backoff.reset() }
         wait()

@@ -1,5 +1,5 @@
 // PeerListener.swift: the socket to which other members connect.
-// Belongs here: bind, limits at the door, the pipeline of an accepted connection, close.
+// Belongs here: bind, connection limits, the pipeline of an accepted connection, close.
 // Never here: the hello (PeerAcceptingNegotiator.swift).
 
 public import NIOCore
@@ -10,7 +10,7 @@ public final class PeerListener: Sendable {
     private let channel: any Channel
     private let children: ConnectionSet
     private let registry: PeerRegistry
-    /// The file of a Unix socket, which goes with the listener.
+    /// The file of a Unix socket, which is removed when the listener closes; nil for TCP.
     private let socketFile: UnixSocketFile?
 
     private init(
@@ -26,7 +26,7 @@ public final class PeerListener: Sendable {
     /// Binds the address and begins to accept; must not be called on an event loop.
     ///
     /// With `isTLS` the settings must have certificates; with `reusesPort` other processes may listen
-    /// on the same port; with `isUnix` the host is the path of a Unix socket's file, and the port means nothing.
+    /// on the same port; with `isUnix`, `host` is the path of a Unix socket and `port` is ignored.
     public static func bind(
         host: String, port: Int, isTLS: Bool, reusesPort: Bool = false, isUnix: Bool = false,
         settings: PeerSettings
@@ -84,7 +84,7 @@ public final class PeerListener: Sendable {
     /// The port the socket is bound to.
     public var boundPort: Int { channel.localAddress?.port ?? 0 }
 
-    /// Accepted connections that stand.
+    /// The number of established inbound connections.
     public var connectionCount: Int { registry.count }
 
     /// Closes the socket and all accepted connections; the future succeeds when they are closed.

@@ -1,13 +1,11 @@
-// PeerOutbox.swift: the frames that wait for one connection, put in by any thread and taken out by
-// its event loop. Belongs here: the queue and its bound. Never here: sockets.
-// Invariant: `bytes` counts the frames that were accepted and are not in the socket's queue yet; it
-// exceeds the bound only by one call's frames, when those alone are more than the bound, and by what a caller with a
-// bound of its own asks for.
+// PeerOutbox.swift: the send queue of one connection, filled by any thread and drained by its event loop.
+// Belongs here: the queue and its limit. Never here: sockets.
+// Invariant: `bytes` counts the frames that were accepted but not yet written to the channel. It exceeds the limit only
+// if a single `put` to an empty queue does, or by the `excess` that a caller allows.
 
 import Synchronization
 
 final class PeerOutbox: Sendable {
-    /// What became of frames that were put in.
     enum Result: Equatable {
         case refused
         case queued
@@ -20,7 +18,7 @@ final class PeerOutbox: Sendable {
         var bytes = 0
         var isOpen = true
         var isWakePending = false
-        /// Frames were refused and the handler has not been told of room since.
+        /// Whether frames were refused and `peerDrained` has not been called since.
         var wasFull = false
     }
 
@@ -31,9 +29,7 @@ final class PeerOutbox: Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// Takes all frames or none.
-    ///
-    /// - Parameter excess: how far beyond the bound these may go.
+    /// Queues all frames or none; they may exceed the limit by `excess` bytes.
     func put(_ frames: [PeerOutgoing], excess: Int = 0) -> Result {
         let count = frames.reduce(0) { $0 + PeerFrameEncoder.count($1) }
         return state.withLock { state in
@@ -50,7 +46,7 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Everything put in since the last call; the loop calls it when it wakes.
+    /// Removes and returns all queued frames; the loop calls this when it wakes.
     func take() -> [PeerOutgoing] {
         state.withLock { state in
             state.isWakePending = false
@@ -60,7 +56,7 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Frees the room of frames given to the socket; true when the handler must hear of it.
+    /// Subtracts bytes that were written to the channel; returns true if `peerDrained` must be called.
     func release(bytes: Int) -> Bool {
         state.withLock { state in
             state.bytes -= bytes
@@ -71,7 +67,7 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Drops what waits and refuses all that comes.
+    /// Drops the queued frames and refuses all later ones.
     func close() {
         state.withLock { state in
             state.isOpen = false

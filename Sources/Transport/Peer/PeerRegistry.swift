@@ -1,7 +1,6 @@
 // PeerRegistry.swift: the connections a listener has accepted.
 // Belongs here: counting, replacing an older connection by a newer one. Never here: sockets.
-// Owner: the listener. Its connections call it on their loop, and whoever stops the listener from another thread: hence
-// the lock.
+// Owner: the listener. The state is locked because the listener can be stopped from a thread other than its loop.
 
 import Calls
 import NIOCore
@@ -9,15 +8,15 @@ import Synchronization
 
 final class PeerRegistry: Sendable {
     private struct State {
-        /// Connections that have not said hello, the oldest first, and what closes each.
+        /// Connections that have not sent a hello, oldest first, each with a function that closes it.
         var pendingHandshakes: [(number: Int, close: @Sendable () -> Void)] = []
         var lastNumber = 0
         var connections: [PeerConnection] = []
     }
 
-    /// Connections that broke before they stood, by remote address.
+    /// Rate-limits reports of failed handshakes, by remote host.
     let failures: PeerFailureThrottle
-    /// Members that were refused, by who they are: each keeps trying.
+    /// Rate-limits reports of refused members, which keep retrying.
     let refusals: PeerFailureThrottle
     private let limits: PeerLimits
     private let state = Mutex(State())
@@ -33,9 +32,9 @@ final class PeerRegistry: Sendable {
     /// The monotonic clock of the event loops.
     var now: Int64 { Int64(NIODeadline.now().uptimeNanoseconds) }
 
-    /// Counts a connection that has not said hello, and returns its number.
+    /// Registers a connection that has not sent a hello, and returns its handshake number.
     ///
-    /// When there are too many the oldest is closed: members say hello at once, so it is the least likely to be one.
+    /// At the limit the oldest is closed: members send a hello immediately, so it is the least likely to be a member.
     func beginHandshake(close: @escaping @Sendable () -> Void) -> Int {
         var oldest: (@Sendable () -> Void)?
         let number = state.withLock { state in
@@ -54,8 +53,7 @@ final class PeerRegistry: Sendable {
         state.withLock { state in state.pendingHandshakes.removeAll { $0.number == number } }
     }
 
-    /// Takes a connection, in place of an older one of the same member and channel where there may
-    /// be only one; false when there are too many.
+    /// Adds a connection, replacing the same member's older log or forward connection; returns false at the limit.
     func admit(_ connection: PeerConnection) -> Bool {
         let channel = connection.channel
         var older: PeerConnection?
@@ -92,6 +90,6 @@ final class PeerRegistry: Sendable {
 }
 
 extension PeerChannel {
-    /// Whether a newer connection of the same member takes the place of the older one.
+    /// Whether a member has at most one inbound connection on this channel, so that a new one replaces the old one.
     fileprivate var replacesOlder: Bool { self == .log || self == .forward }
 }

@@ -1,7 +1,7 @@
-// PeerResolver.swift: where other members' names lead, as the C library looks them up.
-// Belongs here: lookups, the last answers, who waits for which. Never here: connecting (PeerDialer.swift).
-// getaddrinfo waits for as long as the name servers are silent. So every lookup has a thread of its own: a zone that
-// does not answer holds up the way to its own members alone.
+// PeerResolver.swift: resolves the host names of other members with getaddrinfo.
+// Belongs here: lookups, cached addresses, waiting callers. Never here: connecting (PeerDialer.swift).
+// getaddrinfo blocks while name servers are unresponsive. Each lookup therefore has its own thread, so that an
+// unresponsive DNS zone delays only the connections to members in that zone.
 
 import Dispatch
 import NIOCore
@@ -13,28 +13,27 @@ import Synchronization
     import Musl
 #endif
 
-/// Why there is no address for a name.
 enum PeerResolverError: Error {
-    /// DNS has none.
+    /// The name has no address.
     case unknown
-    /// DNS has not answered.
+    /// DNS did not respond in time.
     case timedOut
 }
 
-/// Looks names up, each once at a time, and remembers the last answers.
+/// Resolves names, with at most one lookup in flight per name, and caches the latest results.
 final class PeerResolver: Sendable {
-    /// Asks for the addresses of a name, at least one; blocks.
+    /// A blocking lookup; on success it returns at least one address.
     typealias Lookup = @Sendable (String) -> Result<[SocketAddress], PeerResolverError>
 
     private struct Name {
         let host: String
-        /// The last answer; empty before the first.
+        /// The result of the last successful lookup; empty before the first.
         var known: [SocketAddress] = []
         var isInFlight = false
         var waiting: [EventLoopPromise<[SocketAddress]>] = []
     }
 
-    /// The names of this process, which outlive a member that begins anew within it.
+    /// The process-wide resolver, whose cache survives a restart of the member within the process.
     static let shared = PeerResolver { host in PeerResolver.systemAddresses(of: host) }
 
     private let lookUp: Lookup
@@ -44,10 +43,10 @@ final class PeerResolver: Sendable {
         self.lookUp = lookUp
     }
 
-    /// Fulfils `promise` with the host's addresses, at least one, without ports.
+    /// Completes `promise` with at least one address of the host, without ports.
     ///
-    /// A name is looked up anew each time, for its member may have moved; an earlier answer serves
-    /// when the new one fails or is late. Who fulfils the promise first ends the wait.
+    /// Every call resolves the name again, since the member may have moved; cached addresses are used if the lookup
+    /// fails or is slow. The caller can cancel the wait by completing the promise itself.
     func resolve(
         _ host: String, limits: PeerLimits, for promise: EventLoopPromise<[SocketAddress]>
     ) {
@@ -69,14 +68,14 @@ final class PeerResolver: Sendable {
             guard !known.isEmpty else { throw PeerResolverError.timedOut }
             return known
         }
-        // A loop that ends fails its tasks, and so this wait.
+        // An event loop that shuts down fails its scheduled tasks, which also fails this promise.
         end.futureResult.cascade(to: promise)
         promise.futureResult.whenComplete { _ in
             end.cancel()
             self.removeWaiter(host, promise)
         }
         guard startsLookup else { return }
-        // A serial queue has a thread of its own for as long as it has work.
+        // A new serial queue gets its own thread while it has work.
         DispatchQueue(label: "martlet.names").async { self.runLookups(from: host) }
     }
 
@@ -99,7 +98,7 @@ final class PeerResolver: Sendable {
 
     // MARK: On a lookup's thread
 
-    /// Looks up a name, and then those for which there was no thread.
+    /// Resolves a name, and then any names that are waiting because of the thread limit.
     private func runLookups(from first: String) {
         var next: String? = first
         while let host = next {
@@ -112,7 +111,7 @@ final class PeerResolver: Sendable {
         }
     }
 
-    /// Keeps an answer; returns who waits for it, and what each is told.
+    /// Caches a lookup's result, and returns the waiting promises, each with the result to complete it with.
     private func finish(
         _ host: String, _ found: Result<[SocketAddress], PeerResolverError>
     ) -> [(EventLoopPromise<[SocketAddress]>, Result<[SocketAddress], PeerResolverError>)] {
@@ -127,7 +126,7 @@ final class PeerResolver: Sendable {
         }
     }
 
-    /// The next name that is waited for and not looked up yet.
+    /// Claims the next name that has waiters but no lookup in flight.
     private func takeNext() -> String? {
         names.withLock { names in
             let index = names.firstIndex { !$0.isInFlight && !$0.waiting.isEmpty }
@@ -139,7 +138,7 @@ final class PeerResolver: Sendable {
 
     // MARK: Addresses
 
-    /// The address that `host` spells out; nil if it is a name.
+    /// Parses `host` as an IP address; nil if it is a host name.
     private static func literal(_ host: String) -> SocketAddress? {
         do {
             return try SocketAddress(ipAddress: host, port: 0)
@@ -148,7 +147,7 @@ final class PeerResolver: Sendable {
         }
     }
 
-    /// Asks the C library, and blocks; the addresses have no port.
+    /// Calls getaddrinfo, which blocks; the addresses have no port.
     static func systemAddresses(
         of host: String
     ) -> Result<[SocketAddress], PeerResolverError> {

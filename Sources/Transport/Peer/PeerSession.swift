@@ -1,9 +1,8 @@
-// PeerSession.swift: the life of one connection after its hello, as a channel handler.
-// Belongs here: frames in, frames out, pings, the end. Never here: the hello (PeerHandshake.swift).
-// Frames out wait in the outbox until the loop wakes; then they are joined into buffers of about
-// 1 MiB and written while the socket takes them, with one flush for all that fits.
-// Silence is counted in pings, so that a loop which stalled for long does not take the silence
-// for the other side's.
+// PeerSession.swift: the channel handler of a peer connection after its handshake.
+// Belongs here: receiving and sending frames, pings, closing. Never here: the hello (PeerHandshake.swift).
+// Outgoing frames wait in the outbox until the loop wakes; they are then coalesced into buffers of about 1 MiB and
+// written while the channel is writable.
+// The idle timeout counts timer ticks, so that a stall of this loop is not mistaken for an unresponsive peer.
 
 import Calls
 import DequeModule
@@ -20,23 +19,23 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
 
     private let nioChannel: any Channel
     private let settings: PeerSettings
-    /// Nil after the end: whoever dialed may be keeping the connection, and the greeter keeps them.
+    /// Set to nil on close to break a retain cycle: the negotiator retains the dialer, which may retain the connection.
     private var negotiator: (any PeerNegotiator)?
     private let closeReason: PeerCloseReason
     private var decoder: PeerFrameDecoder
-    /// Nil before the hello and after the end.
+    /// Nil before `open` and after the connection has closed.
     private var connection: PeerConnection?
     private var context: ChannelHandlerContext?
 
     /// Frames taken from the outbox and not written yet.
     private var sending = Deque<PeerOutgoing>()
-    /// The most of them since there were none.
+    /// The peak length of `sending` since it was last empty.
     private var sendingMax = 0
     private var isWriting = false
     private var hasSent = false
     private var hasReceived = false
     private var missedPings = 0
-    /// When a ping was last sent, or found needless.
+    /// When a ping was last sent, or skipped because of other traffic.
     private var lastPing = NIODeadline.uptimeNanoseconds(0)
     private var timer: RepeatedTask?
     private var isPaused = false
@@ -57,13 +56,12 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         self.closeReason = closeReason
     }
 
-    /// Begins with what was read behind the hello.
+    /// Starts the session; `rest` holds the bytes received after the hello.
     ///
-    /// The channel may be closed already, or be closed by what is called here: the end is told only
-    /// after the beginning.
+    /// Even if the channel is already closed, or a callback closes it, `peerClosed` comes after `peerConnected`.
     func open(_ connection: PeerConnection, rest: ByteBuffer) {
         self.connection = connection
-        // All connections of a loop tick at the same moments: one wake-up serves them all.
+        // Align the timers of all connections, so that one wake-up of the loop serves them all.
         let interval = settings.limits.pingNanoseconds
         let now = Int64(clamping: eventLoop.now.uptimeNanoseconds)
         timer = eventLoop.scheduleRepeatedTask(
@@ -94,7 +92,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // What was read before the end is delivered even to a handler that paused.
+        // Frames received before the close are delivered even if the handler paused reading.
         isPaused = false
         deliver()
         finish()
@@ -114,7 +112,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func deliver() {
-        // A handler that resumes reading inside `peerReceived` is already being served.
+        // Do not deliver reentrantly from `peerReceived`, or before `peerConnected` has returned.
         guard !isDelivering, !isOpening else { return }
         isDelivering = true
         defer { isDelivering = false }
@@ -144,23 +142,23 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func setAutoRead(_ isOn: Bool) {
-        // On a channel that is closing this fails, and means nothing any more.
+        // This fails only on a closing channel, where it no longer matters.
         nioChannel.setOption(.autoRead, value: isOn).whenFailure { _ in }
     }
 
     // MARK: Sending
 
-    /// Frames were put into the outbox.
+    /// Moves newly queued frames from the outbox and writes them.
     func wake() {
         sending.append(contentsOf: outbox.take())
         sendingMax = max(sendingMax, sending.count)
         write()
     }
 
-    /// Writes what waits from the midst of a task that keeps the loop from its ticks, and pings in their place.
+    /// Writes queued frames, and pings if due, from inside a long task that blocks the ping timer.
     func flush() {
         wake()
-        // Twice as often as by ticks: those of the other side fall anywhere between.
+        // Ping twice per interval, because the peer's timer is not in phase with these pings.
         let sincePing = (eventLoop.now - lastPing).nanoseconds
         if sincePing >= settings.limits.pingNanoseconds / 2 { ping() }
     }
@@ -171,7 +169,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func write() {
-        // Flushing may make the channel writable again and so lead back here.
+        // Flushing can make the channel writable again, which re-enters this function.
         guard !isWriting, let context, connection != nil else { return }
         isWriting = true
         var isDrained = false
@@ -192,12 +190,12 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
             if outbox.release(bytes: count) { isDrained = true }
         }
         if sending.isEmpty {
-            // A queue keeps its room: that of a member that had stalled is not needed again.
+            // Free the capacity that the deque grew to while the peer was stalled.
             if sendingMax > 1_024 { sending = [] }
             sendingMax = 0
         }
         isWriting = false
-        // The loop's other connections have their turn; an unwritable channel calls back itself.
+        // Yield to the loop's other connections; an unwritable channel resumes in `channelWritabilityChanged`.
         if !sending.isEmpty, context.channel.isWritable {
             eventLoop.execute { self.write() }
         }
@@ -223,23 +221,22 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         ping()
     }
 
-    /// Sends a ping, unless anything was sent since this was called last.
+    /// Sends a ping, unless a frame was sent since the previous call.
     private func ping() {
         lastPing = eventLoop.now
         defer { hasSent = false }
-        // A socket that takes nothing has enough to say already.
+        // An unwritable channel has pending data, which serves as a ping.
         guard !hasSent, connection != nil, let context, context.channel.isWritable else { return }
         var frame = context.channel.allocator.buffer(capacity: PeerWire.frameHeaderBytes + 1)
         PeerFrameEncoder.write((PeerWire.pingKind, []), to: &frame)
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
     }
 
-    // MARK: The end
+    // MARK: Closing
 
     /// Closes the connection; the first reason given is the one reported.
     ///
-    /// The channel is closed in a task of its own, so that a handler which closes is not told of
-    /// the end before it has returned.
+    /// The channel is closed in a separate task, so that `peerClosed` never runs inside the caller.
     func close(reason: String) {
         guard connection != nil else { return }
         closeReason.note(reason)
@@ -247,12 +244,12 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         eventLoop.execute { self.nioChannel.close(promise: nil) }
     }
 
-    /// The system's `linger`, on and of no time, with which TCP ends a connection by a reset.
+    /// An SO_LINGER value (enabled, zero timeout) that makes closing the socket send a TCP reset.
     private static let noLinger = SIMD2<CInt>(1, 0)
 
-    /// Writes what waits, and breaks the connection: whoever hears this side learns of that without an answer.
+    /// Writes queued frames and aborts with a TCP reset, which reaches the peer even if its own packets are lost.
     ///
-    /// An end in good order is sent behind all that was not acknowledged, and so perhaps never.
+    /// An orderly FIN would queue behind unacknowledged data, and might never be sent.
     func reset(reason: String) {
         guard connection != nil else { return }
         wake()
@@ -288,7 +285,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 }
 
-/// Why a connection ends, told by whichever of its handlers knows first; confined to its loop.
+/// The first reason that any of a connection's handlers gives for closing it; confined to its loop.
 final class PeerCloseReason {
     private(set) var text: String?
 

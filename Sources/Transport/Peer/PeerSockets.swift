@@ -1,4 +1,4 @@
-// PeerSockets.swift: what accepted and dialed sockets have in common.
+// PeerSockets.swift: the setup shared by inbound and outbound peer sockets.
 // Belongs here: socket options, the first handlers. Never here: binding, connecting.
 
 import NIOCore
@@ -16,14 +16,14 @@ enum PeerSockets {
 
     /// Keeps TCP's retransmission timeout from growing beyond a second, on Linux 6.15 and later.
     ///
-    /// Otherwise a connection that was cut for a little over 3 s stays silent until 6 s, and the requests on it time
+    /// Otherwise a connection that was cut for a little over 3 s does not retransmit until 6 s, and its requests time
     /// out. Older kernels and Unix sockets refuse the option, which is harmless.
     static func limitRetransmissionBackoff(on channel: any Channel) {
         let timeoutMax = NIOBSDSocket.Option(rawValue: 44)  // TCP_RTO_MAX_MS
         _ = channel.setOption(.tcpOption(timeoutMax), value: 1000)
     }
 
-    /// Adds TLS, where there is a role in it, and the handshake; on the channel's loop.
+    /// Adds the handshake handler, preceded by TLS if `role` is set; call this on the channel's loop.
     static func install(
         _ negotiator: any PeerNegotiator, on channel: any Channel, settings: PeerSettings,
         address: String, role: TLSRole?, remoteIP: String?
@@ -43,7 +43,7 @@ enum PeerSockets {
         return handshake
     }
 
-    /// An event of TLS as the reason of a connection's end: its address is named elsewhere.
+    /// Formats a TLS event as a close reason, without the address, which the log line already has.
     private static func text(of event: TransportEvent) -> String {
         switch event {
         case .handshakeFailed(_, let reason): "TLS handshake: \(reason)"

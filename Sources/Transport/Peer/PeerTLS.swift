@@ -1,48 +1,46 @@
-// PeerTLS.swift: certificates between members and what is checked about them.
-// Belongs here: the configuration, and the contexts made from it. Never here: TLS (TLSHandler.swift),
-// how files are loaded (TLSContext.swift). Source: etcd's --peer-* security flags. Two differences:
-// names in a dialer's certificate are not looked up in DNS, only its IP addresses are compared with
-// where it comes from; and the oldest version is TLS 1.3 unless the operator says otherwise.
+// PeerTLS.swift: the TLS configuration of peer connections, and the checks of peer certificates.
+// Belongs here: the configuration, and the contexts made from it. Never here: TLS I/O (TLSHandler.swift), loading files
+// (TLSContext.swift). Source: etcd's --peer-* security flags, with two differences: the host names in a dialer's
+// certificate are not resolved (only its IP addresses are compared with the source address), and the minimum version
+// defaults to TLS 1.3.
 
 import COpenSSL
 import NIOCore
 
-/// The certificates of this member, and what those of others must show.
+/// This member's peer certificates, and the requirements for those of other members.
 public struct PeerTLSConfiguration: Sendable {
-    /// The PEM file of the certificate and its chain, shown to members that connect.
+    /// The PEM file of the certificate and chain presented on inbound connections.
     public var certificateFile: String
-    /// The PEM file of its private key.
+    /// The PEM file of the private key for `certificateFile`.
     public var keyFile: String
-    /// The certificate shown when this member connects; nil is `certificateFile`.
+    /// The certificate presented on outbound connections; nil uses `certificateFile`.
     public var clientCertificateFile: String?
-    /// Its private key; nil is `keyFile`.
+    /// The private key for `clientCertificateFile`; nil uses `keyFile`.
     public var clientKeyFile: String?
-    /// The PEM file of the authorities of all members; nil is the system's, for dialing only.
+    /// The PEM file of the CAs that sign members' certificates; nil uses the system's CAs.
     public var trustedCAFile: String?
-    /// The file of revocation lists of those authorities, for both directions; nil for none.
+    /// The file of certificate revocation lists, applied to inbound and outbound connections; nil for none.
     public var revocationFile: String?
-    /// Whether the certificates of members that this one connects to are checked; not so where every
-    /// member has made its own.
+    /// Whether outbound connections verify the peer's certificate; false if members use self-signed certificates.
     public var verifiesServers: Bool
     /// Whether a member that connects without a valid certificate is refused.
     public var requireClientCertificate: Bool
-    /// The common names that may connect; none listed is all.
+    /// The common names that may connect; empty allows all.
     public var allowedCommonNames: [String]
-    /// Host names of which a connecting certificate must have one; none listed is all.
+    /// A dialer's certificate must match one of these host names; empty allows all.
     public var allowedHostnames: [String]
-    /// Whether a connecting certificate that names IP addresses may come from others.
+    /// Whether to skip comparing a dialer's source address with the IP addresses in its certificate.
     public var skipClientSANVerification: Bool
-    /// Whether all members have one certificate: then it names the host of one of them at most, and whoever holds it
-    /// may also call as a client.
+    /// Whether all members share one certificate, which is not checked against host names and also admits clients.
     public var isShared: Bool
-    /// The oldest version accepted.
+    /// The minimum TLS version.
     public var minimumVersion: TLSVersion
-    /// The newest version accepted; nil is the newest known.
+    /// The maximum TLS version; nil allows the newest that OpenSSL supports.
     public var maximumVersion: TLSVersion?
     /// The TLS 1.2 cipher suites by OpenSSL or IANA name; empty is OpenSSL's default.
     public var cipherSuites: [String]
 
-    /// Describes the certificates.
+    /// Creates a configuration.
     public init(
         certificateFile: String, keyFile: String, clientCertificateFile: String? = nil,
         clientKeyFile: String? = nil, trustedCAFile: String? = nil,
@@ -70,10 +68,10 @@ public struct PeerTLSConfiguration: Sendable {
         self.cipherSuites = cipherSuites
     }
 
-    /// Whether the certificate that a member shows when it connects is for the host of its peer URL.
+    /// Whether a dialer's certificate can be expected to match the host of its peer URL, and so identify the member.
     ///
-    /// It has to be, for others check that when they connect to it; but not where members have a second certificate for
-    /// this side, or none that is checked. Where the operator lists who may connect, that list decides.
+    /// This holds if members dial with their server certificate, which other members verify against that URL. It does
+    /// not hold with a separate client certificate or without verification, and an allowlist of names overrides it.
     fileprivate var namesMembers: Bool {
         requireClientCertificate && verifiesServers
             && clientCertificateFile ?? certificateFile == certificateFile
@@ -98,13 +96,13 @@ public struct PeerTLSConfiguration: Sendable {
     }
 }
 
-/// The certificates as loaded; files that change are used for the next connections.
+/// The loaded peer certificates; changed files are reloaded for new connections.
 public final class PeerTLS: Sendable {
     private let configuration: PeerTLSConfiguration
     private let acceptingSource: TLSContextSource
     private let dialingSource: TLSContextSource
 
-    /// The same certificates for an HTTP request at a peer URL.
+    /// This member's peer certificates as a client configuration, for HTTP requests to a peer URL.
     package var clientTLS: ClientTLS {
         var tls = ClientTLS()
         tls.trustedCAFile = configuration.trustedCAFile ?? ""
@@ -114,7 +112,7 @@ public final class PeerTLS: Sendable {
         return tls
     }
 
-    /// Loads all files; `report` hears about later changes that cannot be loaded.
+    /// Loads all files; `report` receives later reloads, reload failures and warnings.
     public init(
         _ configuration: PeerTLSConfiguration, report: @escaping @Sendable (PeerEvent) -> Void
     ) throws(TransportError) {
@@ -144,7 +142,7 @@ public final class PeerTLS: Sendable {
             configuration.dialing, purpose: .peerDialing, report: reportReload)
     }
 
-    /// The TLS of one connection; `report` is called on its event loop.
+    /// Creates the TLS handler of one connection; `report` is called on its event loop.
     func handler(
         _ role: TLSRole, address: String, remoteIP: String?, loop: any EventLoop,
         limits: PeerLimits, report: @escaping (TransportEvent) -> Void
@@ -164,7 +162,7 @@ public final class PeerTLS: Sendable {
             })
     }
 
-    /// What the certificate of a member that connects lacks; nil is nothing.
+    /// Returns the reason to reject a dialer's certificate; nil if it is acceptable.
     private static func fault(
         of ssl: OpaquePointer, remoteIP: String?, _ configuration: PeerTLSConfiguration
     ) -> String? {
@@ -180,8 +178,7 @@ public final class PeerTLS: Sendable {
         return "its certificate is not for \(remoteIP), where it connects from"
     }
 
-    /// Whether the certificate names IP addresses and no host: where it may be used is then known
-    /// without DNS.
+    /// Whether the certificate has IP addresses but no DNS names, so the source address can be checked without DNS.
     private static func hasOnlyAddresses(_ certificate: OpaquePointer) -> Bool {
         guard let names = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else {
             return false

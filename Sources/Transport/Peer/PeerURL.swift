@@ -5,16 +5,16 @@
 public struct PeerURL: Equatable, Sendable, CustomStringConvertible {
     /// Whether the URL is https.
     public var isTLS: Bool
-    /// A host name or an IP address, without brackets; of a Unix socket the path of its file.
+    /// A host name or an IP address without brackets, or the path of a Unix socket.
     public var host: String
     /// The TCP port; 0 for a Unix socket.
     public var port: Int
-    /// Whether the place is a Unix socket.
+    /// Whether `host` is the path of a Unix socket.
     public var isUnix: Bool
-    /// Which address of the host is meant; nil for any.
+    /// The IP address to dial instead of resolving `host`; nil uses any address of the host.
     public var address: String?
 
-    /// Describes a place to connect to.
+    /// Creates a URL from its parts.
     public init(isTLS: Bool, host: String, port: Int, isUnix: Bool = false) {
         self.isTLS = isTLS
         self.host = host
@@ -22,14 +22,14 @@ public struct PeerURL: Equatable, Sendable, CustomStringConvertible {
         self.isUnix = isUnix
     }
 
-    /// The URL as people write it.
+    /// The URL as text.
     public var description: String {
         guard !isUnix else { return "\(isTLS ? "unixs" : "unix")://\(host)" }
         let hostText = host.contains(":") ? "[\(host)]" : host
         return "\(isTLS ? "https" : "http")://\(hostText):\(port)"
     }
 
-    /// The host that the certificate there has to be for; a Unix socket's file is named as in etcd, HOST:PORT.
+    /// The host that the peer's certificate must match; as in etcd, a Unix socket's file is named HOST:PORT.
     var certifiedHost: String {
         guard isUnix, let colon = host.lastIndex(of: ":") else { return host }
         return String(host[..<colon])

@@ -1,10 +1,10 @@
-// PeerWire.swift: the bytes between members, and helpers to write and read them.
-// Belongs here: layouts, checksums. Never here: what the answers are (PeerAcceptingNegotiator.swift,
-// PeerDialingNegotiator.swift), what frames mean (the caller).
+// PeerWire.swift: the wire format of peer connections, and helpers to write and read it.
+// Belongs here: layouts, checksums. Never here: handshake decisions (PeerAcceptingNegotiator.swift,
+// PeerDialingNegotiator.swift), the meaning of frames (the caller).
 //
 // All numbers are little-endian. A checksum is CRC-32C.
 //
-// Hello, from the dialer, and answer, from the acceptor, each in one envelope:
+// The dialer's hello and the acceptor's response are each wrapped in an envelope:
 //
 //     offset  bytes
 //     0       8      "MARTPEER"
@@ -12,21 +12,21 @@
 //     10      4      checksum of the body
 //     14             body
 //
-// Body of the hello. Bytes after those known are left alone: a later version may add fields.
+// Body of the hello. Unknown trailing bytes are ignored, so that a later version can add fields.
 //
 //     0       2      oldest protocol version spoken
 //     2       2      newest protocol version spoken
-//     4       8      cluster id; 0 is not known yet, only on the bootstrap channel
-//     12      8      member id of the dialer; 0 is none yet, only on the bootstrap channel
-//     20      8      member id of the acceptor; 0 is any
+//     4       8      cluster id; 0 if not known yet, only on the bootstrap channel
+//     12      8      member id of the dialer; 0 if it has none yet, only on the bootstrap channel
+//     20      8      member id of the acceptor; 0 for any
 //     28      1      channel: 1 log, 2 forward, 3 snapshot, 4 bootstrap
 //     29      2 + n  name of the dialer
-//             2 + n  peer URL of the dialer, for people to read
+//             2 + n  peer URL of the dialer, for log messages
 //             24     incarnation, term and index of its last log entry
 //             1      flags: 1 no member has reached it, 2 its URL is unconfirmed     } left out if
 //             8      the migration that its data comes from                          } both are 0
 //
-// Body of the answer. After any status but 0 the acceptor closes the connection.
+// Body of the response. After a nonzero status the acceptor closes the connection.
 //
 //     0       1      0, or why the dialer is refused (PeerRefusal)
 //     1       2      protocol version chosen
@@ -34,11 +34,11 @@
 //     11      8      cluster id
 //     19      2 + n  text for the operator
 //
-// Then frames both ways:
+// Then frames follow in both directions:
 //
 //     0       4      length of kind and payload, 1 to the channel's limit
 //     4       4      checksum of kind and payload
-//     8       1      kind, the caller's; 0 is a ping and has no payload
+//     8       1      kind, defined by the caller; 0 is a ping and has no payload
 //     9              payload
 
 import CChecksum
@@ -49,12 +49,11 @@ enum PeerWire {
     static let applicationProtocol: StaticString = "martlet-peer/1"
     static let envelopeHeaderBytes = 14
     static let helloBodyBytesMax = 4_096
-    /// A name or URL; longer ones are cut off, so that a hello always fits.
+    /// The maximum length of a name or URL; longer ones are truncated, so that a hello always fits.
     static let textBytesMax = 1_024
     static let frameHeaderBytes = 8
     static let pingKind: UInt8 = 0
 
-    /// The CRC-32C of bytes of a buffer.
     static func checksum(_ buffer: ByteBuffer, at index: Int, count: Int) -> UInt32 {
         buffer.withUnsafeReadableBytes { bytes in
             let start = index - buffer.readerIndex
@@ -67,7 +66,7 @@ enum PeerWire {
         return martlet_crc32c(first, start, bytes.count)
     }
 
-    /// Wraps the body of a hello or an answer.
+    /// Wraps the body of a hello or hello response in an envelope.
     static func envelope(_ body: ByteBuffer) -> ByteBuffer {
         precondition(body.readableBytes <= helloBodyBytesMax, "hello of \(body.readableBytes)")
         var buffer = ByteBuffer()
@@ -111,7 +110,7 @@ enum PeerWire {
 
     static func write(_ text: String, to buffer: inout ByteBuffer) {
         var bytes = Array(text.utf8.prefix(textBytesMax))
-        // A character cut in two is left out whole, by dropping its first bytes too.
+        // After truncation, drop a final multibyte character, since it may be incomplete.
         if bytes.count < text.utf8.count {
             while let last = bytes.last, last & 0xC0 == 0x80 { bytes.removeLast() }
             if let last = bytes.last, last >= 0xC0 { bytes.removeLast() }
@@ -137,7 +136,7 @@ enum PeerWire {
     }
 }
 
-/// What is wrong with bytes that came from another member.
+/// A protocol error in the bytes received from another member.
 enum PeerFault: Error, Equatable, CustomStringConvertible {
     case notAPeer
     case tlsOnPlain

@@ -1,7 +1,6 @@
-// ByteBufferBIO.swift: OpenSSL's view of a TLSHandler's buffers.
+// ByteBufferBIO.swift: an OpenSSL BIO that reads and writes the buffers of a TLSHandler.
 // Belongs here: the BIO method and its C functions. Never here: TLS.
-// Owner of a BIO: the SSL it is set on, which its TLSHandler frees; the handler is the BIO's data,
-// unretained.
+// Owner of a BIO: its SSL object, which the TLSHandler frees. The BIO holds an unretained pointer to the handler.
 
 import COpenSSL
 

@@ -1,24 +1,22 @@
-// CertificateExpiry.swift: what an operator should know of a member's own certificate that runs out.
-// Belongs here: when it is told, and the words. Never here: who asks (the server at its start, TLSContextSource when
-// files have changed, and each day). Such a certificate is used all the same, as in etcd: it is others who refuse it.
+// CertificateExpiry.swift: warnings that a member's own certificate has expired or will expire soon.
+// Belongs here: the threshold and the message. Never here: when to check (the server at startup; TLSContextSource daily
+// and after a reload). As in etcd, an expired certificate is still used; only the remote side rejects it.
 
 import COpenSSL
 
-/// Tells of certificates that others refuse, or soon will.
+/// Produces warnings about certificates that have expired or will expire soon.
 public enum CertificateExpiry {
-    /// Two weeks.
-    ///
-    /// Less where a quarter of a certificate's whole time is less: those of a day are renewed each day.
+    /// Warn two weeks before expiry, but no earlier than the last quarter of a short-lived certificate's lifetime.
     private static let noticeSeconds = 14 * 86_400
 
-    /// What to tell of the first certificate in a PEM file; nil if it lasts, or if there is none that can be read.
+    /// The warning for the first certificate in a PEM file; nil if it is not near expiry or cannot be read.
     public static func warning(file: String) -> String? {
         guard let certificate = first(in: file) else { return nil }
         defer { X509_free(certificate) }
         return warning(of: certificate, from: file)
     }
 
-    /// What to tell of a certificate that came from a file, where there may be another by now; nil if it lasts.
+    /// The warning for a certificate loaded from `file`, which may have changed since; nil if it is not near expiry.
     static func warning(of certificate: OpaquePointer, from file: String) -> String? {
         let start = X509_get0_notBefore(certificate)
         let end = X509_get0_notAfter(certificate)
@@ -46,7 +44,7 @@ public enum CertificateExpiry {
         return PEM_read_bio_X509(bio, nil, nil, nil)
     }
 
-    /// A difference that OpenSSL gives in days and seconds, both negative if it is; nil if it can't tell.
+    /// Converts the days and seconds of `ASN1_TIME_diff`, which have the same sign, to seconds; nil if it fails.
     private static func seconds(
         _ difference: (UnsafeMutablePointer<Int32>, UnsafeMutablePointer<Int32>) -> Int32
     ) -> Int? {

@@ -1,17 +1,17 @@
-// CertificateRules.swift: which certificates, of all that an authority signed, may connect.
+// CertificateRules.swift: restricts by name which CA-signed certificates may connect.
 // Belongs here: names in a certificate. Never here: signatures, dates, revocation (OpenSSL, by
 // TLSContext.swift). Source: RFC 6125; etcd's --client-cert-allowed-hostname and --peer-cert-allowed-*.
 
 import COpenSSL
 
-/// Names of which a certificate must carry one.
+/// Allowlists of the names in a certificate.
 struct CertificateRules: Sendable {
-    /// Common names; none listed is all.
+    /// The allowed common names; empty allows all.
     var commonNames: [String] = []
-    /// Host names and IP addresses, compared with the subject alternative names; none is all.
+    /// The allowed host names and IP addresses, compared with the subject alternative names; empty allows all.
     var hostnames: [String] = []
 
-    /// What the other side's certificate lacks; nil is nothing.
+    /// Returns the reason to reject the remote side's certificate; nil if it is acceptable.
     func fault(of ssl: OpaquePointer) -> String? {
         guard !commonNames.isEmpty || !hostnames.isEmpty else { return nil }
         guard let certificate = SSL_get0_peer_certificate(ssl) else { return "no certificate" }
@@ -34,10 +34,10 @@ struct CertificateRules: Sendable {
             }
     }
 
-    /// What to ask OpenSSL for so that it finds the names that Go finds for this host; the first is the host's own.
+    /// The names to pass to OpenSSL so that it matches `host` as Go does; the first is the host itself.
     ///
-    /// A final dot is no part of a name. For OpenSSL `*.etcd` is no wildcard, as it has one dot only: it is the name of
-    /// a host, and is found as that.
+    /// A trailing dot is removed. OpenSSL does not treat a name with one dot, such as `*.etcd`, as a wildcard, so that
+    /// name is added to be matched literally.
     static func names(of host: String) -> [String] {
         let name = host.hasSuffix(".") && host != "." ? String(host.dropLast()) : host
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)

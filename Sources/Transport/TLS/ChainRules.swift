@@ -1,25 +1,25 @@
-// ChainRules.swift: where OpenSSL refuses a chain of certificates that Go takes, and so etcd.
-// Belongs here: where a chain may end, who issued what, and what for. Never here: names of clients
-// (CertificateRules.swift), revocation (RevocationLists.swift). Source: crypto/x509 of Go.
+// ChainRules.swift: makes OpenSSL accept the certificate chains that Go, and therefore etcd, accepts.
+// Belongs here: trust anchors, issuer selection, key usage. Never here: client names (CertificateRules.swift),
+// revocation (RevocationLists.swift). Source: crypto/x509 of Go.
 
 import COpenSSL
 
 enum ChainRules {
-    /// Authorities in a chain between the certificate and the one that is trusted.
+    /// The maximum number of intermediate CAs between a leaf certificate and its trust anchor.
     private static let intermediatesMax: Int32 = 10
 
-    /// Has chains end at any certificate of a context's store, be it a root or not, and go by who signed what.
+    /// Makes every certificate in the context's store a trust anchor, root or not, and selects issuers by signature.
     ///
-    /// A certificate that is no authority's is trusted by itself then, but nothing that it signed.
+    /// A non-CA certificate in the store is then trusted itself, but certificates that it signed are not.
     static func apply(to context: OpaquePointer) {
-        // Each link of a chain costs checks of signatures before it is known who signed it.
+        // Limit the depth, because each link costs signature checks before the chain is known to be trusted.
         SSL_CTX_set_verify_depth(context, intermediatesMax)
-        // A common name is no host's, so the names that an authority may certify don't restrict it.
+        // The common name is not treated as a host name, so a CA's name constraints do not apply to it.
         X509_VERIFY_PARAM_set_hostflags(
             SSL_CTX_get0_param(context), OpenSSLConstants.neverCheckSubject)
         let store = SSL_CTX_get_cert_store(context)
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
-        // Asked about what the other side sent.
+        // OpenSSL uses this callback for the untrusted certificates that the remote side sent.
         X509_STORE_set_check_issued(store) { _, certificate, issuer in
             ChainRules.seemsIssued(certificate, by: issuer) ? 1 : 0
         }
@@ -30,13 +30,13 @@ enum ChainRules {
         }
     }
 
-    /// The authority of the store that signed a certificate, for the caller to free; nil if none did.
+    /// The CA in the store that signed a certificate, for the caller to free; nil if there is none.
     ///
-    /// Of several with the same key it is a valid one, if there is one, and the one that the certificate names.
+    /// Among CAs with the same key, this prefers a currently valid one, and then the one that the certificate names.
     private static func issuer(
         of certificate: OpaquePointer?, _ context: OpaquePointer?
     ) -> OpaquePointer? {
-        // That a name is not in the store is no error of the handshake.
+        // Discard lookup errors: a name that is missing from the store must not fail the handshake.
         ERR_set_mark()
         defer { ERR_pop_to_mark() }
         guard let named = X509_STORE_CTX_get1_certs(context, X509_get_issuer_name(certificate))
@@ -55,29 +55,29 @@ enum ChainRules {
 
     /// Whether the issuer's key signed the certificate.
     ///
-    /// OpenSSL goes by names, and by the key identifier and serial number that the certificate gives for its issuer.
-    /// These may be missing, or of an earlier certificate of the same key.
+    /// OpenSSL also compares the certificate's authority key identifier and issuer serial number. Mismatches are
+    /// ignored here, because those fields may refer to an earlier certificate with the same key.
     static func isIssued(_ certificate: OpaquePointer?, by issuer: OpaquePointer?) -> Bool {
         switch X509_check_issued(issuer, certificate) {
         case X509_V_OK, X509_V_ERR_AKID_SKID_MISMATCH, X509_V_ERR_AKID_ISSUER_SERIAL_MISMATCH: break
         default: return false
         }
-        // A wrong signature is no error of the handshake.
+        // Discard verification errors: a candidate with the wrong key must not fail the handshake.
         ERR_set_mark()
         defer { ERR_pop_to_mark() }
         return X509_verify(certificate, X509_get0_pubkey(issuer)) == 1
     }
 
-    /// Whether an issuer that was sent has the name and the key identifier that the certificate asks for.
+    /// Whether a candidate issuer from the remote side has the name and key identifier that the certificate specifies.
     ///
-    /// Anybody could send hundreds of certificates whose signatures take seconds to check. Those of the chain are
-    /// checked once it is complete.
+    /// Signatures are checked only once the chain is complete, because an attacker could send hundreds of certificates
+    /// that take seconds to verify.
     private static func seemsIssued(
         _ certificate: OpaquePointer?, by issuer: OpaquePointer?
     ) -> Bool {
         switch X509_check_issued(issuer, certificate) {
         case X509_V_OK: return true
-        // OpenSSL has compared the key identifiers before, if both have one.
+        // This error means that the key identifiers already matched, provided that both certificates have one.
         case X509_V_ERR_AKID_ISSUER_SERIAL_MISMATCH:
             return X509_get0_authority_key_id(certificate) != nil
                 && X509_get0_subject_key_id(issuer) != nil
@@ -85,9 +85,9 @@ enum ChainRules {
         }
     }
 
-    /// Whether an authority of a store has run out and the other side sent a valid one of its name.
+    /// Whether a CA in the store is outside its validity period and the remote side sent a valid CA of the same name.
     ///
-    /// OpenSSL takes what is in the store first, and never tries what was sent.
+    /// OpenSSL prefers the CA in the store, and would never try the replacement.
     private static func isReplaced(_ ca: OpaquePointer?, _ context: OpaquePointer?) -> Bool {
         guard !isValidNow(ca) else { return false }
         let name = X509_get_subject_name(ca)
@@ -102,23 +102,23 @@ enum ChainRules {
         return X509_cmp_timeframe(nil, begin, X509_get0_notAfter(certificate)) == 0
     }
 
-    /// What OpenSSL asks at each step when a client's certificate is verified.
+    /// OpenSSL's verify callback for client certificates.
     static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 
-    /// The same for a server's.
+    /// OpenSSL's verify callback for server certificates.
     static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_SERVER) ? 1 : 0
     }
 
-    /// Builds the chain again by signatures where OpenSSL's ends at no trusted CA; returns whether there is one.
+    /// Rebuilds the chain by signatures if OpenSSL's chain reaches no trusted CA; returns whether that succeeded.
     ///
-    /// OpenSSL takes a certificate for self-signed if it has its issuer's subject and no authority key identifier tells
-    /// the two apart, and of several issuers that were sent it tries only one. This only chooses the links. OpenSSL
-    /// goes on to check the chain as any other: signatures, dates, CA flags, purposes, key sizes, names, revocation.
+    /// OpenSSL treats a certificate as self-signed if it has its issuer's subject and no authority key identifier, and
+    /// it tries only one of several issuers that were sent. This function only chooses the links; OpenSSL still checks
+    /// the chain as usual: signatures, dates, CA flags, purposes, key sizes, names, revocation.
     private static func rebuildChain(_ context: OpaquePointer?, _ trust: Int32) -> Bool {
         let deadEnds = [
             X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
@@ -165,11 +165,10 @@ enum ChainRules {
         return nil
     }
 
-    /// Takes back that a certificate is for another purpose, if its extended key usage has this one or any; returns
-    /// whether it did.
+    /// Overrides an invalid-purpose error if the extended key usage has `usage` or "any"; returns whether it did.
     ///
-    /// OpenSSL does not take any for this one, and wants a key usage too, which widely copied templates leave out.
-    /// Whether an authority is one it checks apart from this.
+    /// Unlike Go, OpenSSL rejects anyExtendedKeyUsage and also requires matching key usage bits, which widely copied
+    /// templates omit. OpenSSL checks the CA flag separately, so that check is unaffected.
     private static func acceptByExtendedKeyUsage(_ context: OpaquePointer?, _ usage: Int32) -> Bool {
         guard X509_STORE_CTX_get_error(context) == X509_V_ERR_INVALID_PURPOSE,
             let certificate = X509_STORE_CTX_get_current_cert(context),

@@ -1,5 +1,5 @@
-// FileStamp.swift: what tells a file from the one that was there before.
-// Belongs here: looking. Never here: what is read again, and when (TLSContextSource, the server's JWTKeySource).
+// FileStamp.swift: detects that a file was modified or replaced.
+// Belongs here: reading and comparing metadata. Never here: reloading (TLSContextSource, the server's JWTKeySource).
 
 #if canImport(Glibc)
     import Glibc
@@ -7,23 +7,21 @@
     import Musl
 #endif
 
-/// The state of a file by its name; equal while nobody replaced or wrote it.
+/// A file's inode, size and modification time, which stay equal until the file is written or replaced.
 package struct FileStamp: Equatable, Sendable {
-    /// Since 1970.
+    /// A time since the Unix epoch.
     package typealias Time = (seconds: Int, nanoseconds: Int)
 
     private var inode: UInt64 = 0
     private var size: Int64 = 0
     private var seconds = 0
     private var nanoseconds = 0
-    /// Whether the last change of any kind was a second or more before the look; false where there is no file.
+    /// Whether the file's ctime was at least a second old when the stamp was taken; false if the file is missing.
     ///
-    /// By the clock that stamps files; where that was set back, a file is not settled until it gets there again.
+    /// This uses the wall clock, so after the clock is set back a file is unsettled until the clock catches up.
     package private(set) var isSettled = false
 
-    /// Looks at a file; that there is none is a state too.
-    ///
-    /// - Parameter clock: the time of now.
+    /// Reads the metadata of a file, taking `clock` as the current time; a missing file also has a valid stamp.
     package init(path: String, at clock: Time = FileStamp.now) {
         var info = stat()
         guard stat(path, &info) == 0 else { return }
@@ -35,13 +33,13 @@ package struct FileStamp: Equatable, Sendable {
         nanoseconds = info.st_mtim.tv_nsec
     }
 
-    /// Whether it is of the same state of the same file; how long ago that was changed does not matter.
+    /// Compares the files' metadata, ignoring `isSettled`.
     package static func == (left: FileStamp, right: FileStamp) -> Bool {
         (left.inode, left.size, left.seconds, left.nanoseconds)
             == (right.inode, right.size, right.seconds, right.nanoseconds)
     }
 
-    /// The time of day, as files are stamped with it.
+    /// The current wall-clock time, comparable with file timestamps.
     package static var now: Time {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)

@@ -1,5 +1,5 @@
 // OpenSSLConstants.swift: values of OpenSSL's macros that Swift does not import.
-// Source: openssl/ssl.h and openssl/x509v3.h of OpenSSL 3.0; each name is the macro's.
+// Source: openssl/ssl.h and openssl/x509v3.h of OpenSSL 3.0; the comment on each value names its macro.
 
 import COpenSSL
 
@@ -22,16 +22,16 @@ enum OpenSSLConstants {
 }
 
 enum OpenSSLErrors {
-    /// Takes all errors of this thread's queue as one text.
+    /// Empties this thread's OpenSSL error queue, and returns the errors as one message.
     static func take() -> String {
         var reasons: [String] = []
         while true {
             let code = ERR_get_error()
             guard code != 0 else { break }
-            // Errors of the system carry errno in the low bits.
+            // System errors carry errno in the low bits.
             if code & 0x8000_0000 != 0 {
                 reasons.append(String(cString: strerror(Int32(code & 0x7FFF_FFFF))))
-                // What follows on it says the same in OpenSSL's words.
+                // The remaining errors only restate the system error.
                 ERR_clear_error()
             } else if let reason = ERR_reason_error_string(code) {
                 reasons.append(String(cString: reason))

@@ -1,6 +1,6 @@
-// PEMFault.swift: why a certificate, a key or a list can't be read from a file, in words that tell what to do.
-// Belongs here: looking at the file once OpenSSL has failed. Never here: loading (TLSContext.swift).
-// OpenSSL says "unsupported" or "no start line" of an empty file, one of another kind and one with a password alike.
+// PEMFault.swift: actionable messages for a certificate, key or revocation list that cannot be loaded.
+// Belongs here: inspecting the file after OpenSSL has failed. Never here: loading (TLSContext.swift).
+// OpenSSL reports only "unsupported" or "no start line", whether a file is empty, of the wrong kind, or encrypted.
 
 import COpenSSL
 
@@ -11,7 +11,7 @@ import COpenSSL
 #endif
 
 enum PEMFault {
-    /// What a file should hold, as its PEM headers call it.
+    /// The expected content of a file; the raw value is its PEM label.
     enum Content: String {
         case certificate = "CERTIFICATE"
         case privateKey = "PRIVATE KEY"
@@ -26,10 +26,10 @@ enum PEMFault {
         }
     }
 
-    /// More than any certificate with its chain, or any list of authorities, takes.
+    /// How much of a file is inspected: more than any certificate chain or CA bundle needs.
     private static let bytesMax = 1 << 20
 
-    /// Why a file did not give what it should: OpenSSL's errors of this thread, unless the file itself tells more.
+    /// Explains why a file failed to load, from its contents if possible, otherwise from this thread's OpenSSL errors.
     static func reason(of path: String, wanted: Content) -> String {
         let errors = OpenSSLErrors.take()
         var info = stat()

@@ -1,14 +1,14 @@
-// PeerCertificate.swift: the certificate that a member showed when it connected.
-// Belongs here: whom it is for. Never here: whether it is valid (OpenSSL, before this exists), who is a member.
+// PeerCertificate.swift: the certificate that a member presented when it connected.
+// Belongs here: matching it against a host. Never here: verification (already done by OpenSSL), membership.
 
 import COpenSSL
 
-/// A certificate that was found valid.
+/// A verified certificate of another member.
 public final class PeerCertificate: Sendable {
     // OpenSSL counts references to certificates atomically; nothing here changes one.
     nonisolated(unsafe) private let certificate: OpaquePointer
 
-    /// Keeps the certificate of the other side; nil if it showed none.
+    /// Retains the remote side's certificate; nil if it presented none.
     init?(of ssl: OpaquePointer) {
         guard let certificate = SSL_get1_peer_certificate(ssl) else { return nil }
         self.certificate = certificate
@@ -16,6 +16,6 @@ public final class PeerCertificate: Sendable {
 
     deinit { X509_free(certificate) }
 
-    /// Whether it is for this host name or IP address.
+    /// Whether the certificate is valid for this host name or IP address.
     public func isFor(_ host: String) -> Bool { CertificateRules.matches(host, certificate) }
 }

@@ -1,18 +1,17 @@
-// RevocationLists.swift: certificate revocation lists: loading them, and what they decide.
-// Belongs here: the lists in a store of certificates. Never here: when files are read again
-// (TLSContextSource.swift). Source: RFC 5280; etcd's --client-crl-file and --peer-crl-file, which
-// refuse what a list names and nothing else. So the check is our own: OpenSSL's refuses all
-// certificates of an authority whose list has run out, is not valid yet, or is signed by somebody
-// else. The operator is told of such lists, but they count.
+// RevocationLists.swift: loads and enforces certificate revocation lists (CRLs).
+// Belongs here: the CRLs in a certificate store. Never here: when files are reloaded (TLSContextSource.swift).
+// Source: RFC 5280; etcd's --client-crl-file and --peer-crl-file, which reject only the certificates that a CRL lists.
+// OpenSSL's own check would reject all certificates of a CA whose CRL is expired, not yet valid or wrongly signed, so
+// it is replaced here. Such CRLs cause a warning, but are enforced.
 
 import COpenSSL
 
 enum RevocationLists {
-    /// Reads the lists of a file, PEM or DER, into a store; false leaves the reason with OpenSSL.
+    /// Loads the CRLs of a PEM or DER file into a store; on false, the reason is in OpenSSL's error queue.
     static func load(_ file: String, into store: OpaquePointer) -> Bool {
         guard let lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file()) else { return false }
         if X509_load_crl_file(lookup, file, X509_FILETYPE_PEM) < 1 {
-            // The reason that is told is the one for PEM, which nearly all files are.
+            // If DER fails too, the PEM error is reported, since nearly all files are PEM.
             let isDER = X509_load_crl_file(lookup, file, X509_FILETYPE_ASN1) == 1
             guard isDER else { return false }
             ERR_clear_error()
@@ -21,14 +20,14 @@ enum RevocationLists {
         return true
     }
 
-    /// What OpenSSL asks of each chain: 0 if a list names one of its certificates, or another one that was sent.
+    /// OpenSSL's revocation callback: returns 0 if a CRL lists any certificate in the chain or sent with it.
     private static let check: @convention(c) (OpaquePointer?) -> Int32 = { context in
         guard let store = X509_STORE_CTX_get0_store(context) else { return 0 }
         let chain = CertificateStore.elements(of: X509_STORE_CTX_get0_chain(context))
         guard !chain.isEmpty else { return 0 }
         X509_STORE_lock(store)
         defer { X509_STORE_unlock(store) }
-        // An error left behind would end the handshake later.
+        // An error left in OpenSSL's queue would fail the handshake later.
         defer { ERR_clear_error() }
         let known = CertificateStore(store)
         let path = RevocationLists.extendToRoot(from: chain, known)
@@ -40,8 +39,7 @@ enum RevocationLists {
         return 0
     }
 
-    /// A chain with the authorities above its end: OpenSSL stops at the first that is trusted, whose issuer may be
-    /// revoked.
+    /// Extends a chain to its root, since OpenSSL stops at the first trusted CA, whose issuer may be revoked.
     private static func extendToRoot(
         from chain: [OpaquePointer], _ known: CertificateStore
     ) -> [OpaquePointer] {
@@ -54,13 +52,13 @@ enum RevocationLists {
         return path
     }
 
-    /// Whether a list names the certificate, by its number and the name of its issuer: authorities of one name are one
-    /// authority, whatever keys they have (RFC 5280).
+    /// Whether a CRL lists the certificate's serial number and issuer name; under RFC 5280, CAs with the same name are
+    /// the same CA even if their keys differ.
     private static func isRevoked(_ certificate: OpaquePointer, _ known: CertificateStore) -> Bool {
         known.revocationLists.contains { X509_CRL_get0_by_cert($0, nil, certificate) == 1 }
     }
 
-    /// What an operator should know of the lists in a store.
+    /// Returns warnings about CRLs in the store that are expired, not yet valid or not properly signed.
     static func warnings(
         in store: OpaquePointer, file: String, caFile: String
     ) -> [String] {
@@ -74,7 +72,7 @@ enum RevocationLists {
         }
     }
 
-    /// - Parameter issuers: the authorities that have the name of the list's issuer.
+    /// Describes a problem with a CRL's signature, if any; `issuers` are the CAs that have its issuer's name.
     private static func issuerFault(
         of list: OpaquePointer, _ issuers: [OpaquePointer], _ caFile: String
     ) -> String? {

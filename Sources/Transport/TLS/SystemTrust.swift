@@ -13,7 +13,7 @@ import COpenSSL
 enum SystemTrust {
     private static let bundle = "/etc/ssl/certs/ca-certificates.crt"
 
-    /// Has a context trust the system's CAs, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    /// Makes a context trust the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
     static func load(into context: OpaquePointer) throws(TransportError) {
         guard SSL_CTX_set_default_verify_paths(context) == 1 else {
             throw .tlsSetting(

@@ -1,18 +1,17 @@
-// TLSBuffers.swift: buffers that the TLS connections of one owner take turns with.
-// Belongs here: plaintext being handed on, an empty buffer for records. Never here: TLS itself
-// (TLSHandler.swift). Owner: one event loop, for all its client connections or for one connection
-// between members.
+// TLSBuffers.swift: reusable buffers shared by TLS connections.
+// Belongs here: the plaintext buffer and a spare buffer for records. Never here: TLS itself (TLSHandler.swift).
+// Owner: one event loop. Its client connections share one instance, and each peer connection has its own.
 
 import NIOCore
 
 // Not Sendable: it stays on its event loop.
 final class TLSBuffers {
-    /// Plaintext that is being handed to a connection.
+    /// Decrypted bytes that are being passed to the next handler.
     var plaintext = ByteBuffer()
-    /// An empty buffer that lost its user, for TLS records on their way out.
+    /// A released buffer, kept for the next outgoing TLS records.
     private var spare: ByteBuffer?
 
-    /// An empty buffer for TLS records; idle connections hold none.
+    /// Returns an empty buffer for TLS records; connections borrow one so that idle connections hold none.
     func take() -> ByteBuffer {
         guard var buffer = spare else {
             return ByteBufferAllocator().buffer(capacity: Limits.outputBufferBytes)

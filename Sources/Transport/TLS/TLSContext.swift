@@ -1,34 +1,33 @@
-// TLSContext.swift: an SSL_CTX made from a configuration, with every fault named.
-// Belongs here: certificates, versions, ciphers, ALPN, names. Never here: connections
-// (TLSHandler.swift), reloading (TLSContextSource.swift). Source: etcd security flags; RFC 7301 for
-// ALPN; RFC 6125 for names.
+// TLSContext.swift: builds an SSL_CTX from a configuration, with a specific error for each problem.
+// Belongs here: certificates, versions, ciphers, ALPN, names. Never here: connections (TLSHandler.swift), reloading
+// (TLSContextSource.swift). Source: etcd security flags; RFC 7301 for ALPN; RFC 6125 for names.
 
 import COpenSSL
 
-/// Whose connections a context is for.
+/// The kind of connection that a context is for.
 enum TLSPurpose {
-    /// Clients connect to us.
+    /// Inbound client connections.
     case clients
-    /// Members connect to us.
+    /// Inbound peer connections.
     case peerAccepting
-    /// The same, and with a member's certificate clients.
+    /// Inbound peer connections, and clients that present a member's certificate on the peer port.
     case peerAcceptingClients
-    /// We connect to members.
+    /// Outbound peer connections.
     case peerDialing
 }
 
 // @unchecked Sendable: never changed after `init`; OpenSSL guards its reference count itself.
 final class TLSContext: @unchecked Sendable {
     let pointer: OpaquePointer
-    /// What of the files an operator should look at, although they can be used.
+    /// Problems in the files that do not prevent their use.
     private(set) var warnings: [String] = []
-    /// Why the certificate and its key are those of the former context; nil if they are those of the files.
+    /// The error that made this context keep the previous context's certificate and key; nil if the files loaded.
     private(set) var keyPairError: TransportError?
 
     /// Reads all files.
     ///
-    /// - Parameter previous: whose certificate and key are kept if those of the files can't be used: authorities and
-    ///   revocation lists count all the same. Without one that is an error.
+    /// - Parameter previous: the context whose certificate and key are reused if the new ones fail to load, so that
+    ///   changed CAs and revocation lists still take effect. With nil, that failure is thrown.
     init(
         _ configuration: TLSConfiguration, purpose: TLSPurpose = .clients,
         previous: TLSContext? = nil
@@ -59,7 +58,7 @@ final class TLSContext: @unchecked Sendable {
         SSL_CTX_free(pointer)
     }
 
-    /// The certificate that is shown to others; the context owns it.
+    /// The certificate presented to the remote side; the context owns it.
     var certificate: OpaquePointer? { SSL_CTX_get0_certificate(pointer) }
 
     private func setModes() {
@@ -112,7 +111,7 @@ final class TLSContext: @unchecked Sendable {
         }
     }
 
-    /// Takes over the certificate, its chain and its key.
+    /// Copies the certificate, chain and key from `previous`; returns whether that succeeded.
     private func reuseKeyPair(of previous: TLSContext) -> Bool {
         var chain: OpaquePointer?
         SSL_CTX_ctrl(previous.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
@@ -122,7 +121,7 @@ final class TLSContext: @unchecked Sendable {
 
     private func loadCAs(_ configuration: TLSConfiguration) throws(TransportError) {
         guard let file = configuration.trustedCAFile else {
-            // As in Go, and so in etcd.
+            // Without a CA file, client certificates are verified against the system's CAs, as in Go and etcd.
             if configuration.requireClientCertificate {
                 try SystemTrust.load(into: pointer)
                 requireCertificate()
@@ -159,7 +158,7 @@ final class TLSContext: @unchecked Sendable {
     }
 
     private func setCiphers(_ names: [String]) throws(TransportError) {
-        // TLS 1.3 suites are not for choice, as in etcd: all of OpenSSL's stay on.
+        // As in etcd, TLS 1.3 suites are not configurable: all of OpenSSL's stay enabled.
         let older = names.filter { !$0.hasPrefix("TLS_AES_") && !$0.hasPrefix("TLS_CHACHA20_") }
         guard !older.isEmpty else { return }
         var list: [String] = []
@@ -174,7 +173,7 @@ final class TLSContext: @unchecked Sendable {
         }
     }
 
-    /// OpenSSL's name of a suite given by that name or by IANA's; Go leaves out a final `_SHA256`.
+    /// Maps an OpenSSL or IANA suite name to OpenSSL's name; Go's names may omit the final `_SHA256`.
     private static func opensslName(of name: String) -> String? {
         for standard in [name, name + "_SHA256"] {
             let found = String(cString: OPENSSL_cipher_name(standard))
@@ -187,16 +186,14 @@ final class TLSContext: @unchecked Sendable {
         return isName && SSL_CTX_set_cipher_list(probe, name) == 1 ? name : nil
     }
 
-    /// A dialer checks every server, by the system's authorities where no file names others.
+    /// Enables verification of servers, against the system's CAs if no CA file is set.
     private func verifyServers(_ configuration: TLSConfiguration) throws(TransportError) {
         guard configuration.verifiesServer else { return }
         if configuration.trustedCAFile == nil { try SystemTrust.load(into: pointer) }
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, ChainRules.serverVerifyCallback)
     }
 
-    /// Has the handshake fail unless the server's certificate is for this host.
-    ///
-    /// Only subject alternative names count, as in Go.
+    /// Makes the handshake fail unless a subject alternative name of the server's certificate matches `host`, as in Go.
     static func expect(_ host: String, of ssl: OpaquePointer) -> Bool {
         let parameters = SSL_get0_param(ssl)
         if X509_VERIFY_PARAM_set1_ip_asc(parameters, host) == 1 { return true }
@@ -249,7 +246,7 @@ final class TLSContext: @unchecked Sendable {
         BIO_free(file)
     }
 
-    /// Takes the first of `wanted` that is offered; a client that offers none is refused.
+    /// Selects the first ALPN protocol in `wanted` that the client offers; fails the handshake if there is none.
     private static func selectProtocol(
         _ wanted: [StaticString],
         _ chosen: UnsafeMutablePointer<UnsafePointer<UInt8>?>?,
@@ -276,7 +273,7 @@ final class TLSContext: @unchecked Sendable {
 }
 
 extension TLSConfiguration {
-    /// Reads all files and settings, as a listener will.
+    /// Validates the configuration by loading all files and settings as a listener would.
     public func check() throws(TransportError) {
         _ = try TLSContext(self)
     }

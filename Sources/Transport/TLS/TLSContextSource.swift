@@ -1,7 +1,7 @@
-// TLSContextSource.swift: the context for new connections, made again when its files change.
-// Belongs here: noticing changed files. Never here: what is in them (TLSContext.swift).
-// etcd reads its certificates anew for each handshake, so operators replace them under a running
-// server; authorities and revocation lists, which etcd reads once, follow here too.
+// TLSContextSource.swift: provides the TLS context for new connections, and rebuilds it when its files change.
+// Belongs here: detecting changed files. Never here: their contents (TLSContext.swift).
+// etcd reloads its certificates for each handshake, so operators replace them under a running server. CAs and
+// revocation lists, which etcd reads only once, are reloaded here too.
 
 import Synchronization
 
@@ -10,9 +10,9 @@ final class TLSContextSource: Sendable {
         var context: TLSContext
         var stamps: [FileStamp]
         var checkedNanoseconds: Int64
-        /// Why the files as they are now were not loaded, or not all of them.
+        /// Why the current files failed to load, in whole or in part; nil if they loaded.
         var failure: String?
-        /// When it was last told what is wrong with certificates; at its start the server does so for all ports.
+        /// When certificate problems were last reported; nil before the first check, as the server reports at startup.
         var reportedNanoseconds: Int64?
     }
 
@@ -34,11 +34,10 @@ final class TLSContextSource: Sendable {
         for text in context.warnings { report(.certificateWarning(text)) }
     }
 
-    /// Which of the certificates of this context's clients may connect.
+    /// The names that client certificates must match.
     var rules: CertificateRules { CertificateRules(hostnames: configuration.allowedHostnames) }
 
-    /// The context for a connection that begins at `now`; files are looked at no more than once a
-    /// second.
+    /// The context for a connection that begins at `now`; files are checked at most once per second.
     func current(at now: Int64) -> TLSContext {
         state.withLock { state in
             let isChecked = state.checkedNanoseconds != .min
@@ -64,11 +63,11 @@ final class TLSContextSource: Sendable {
         }
     }
 
-    /// Loads the files if they have changed, or could not be loaded; returns whether there is news.
+    /// Reloads the files if they changed or previously failed to load; returns whether the files or the error changed.
     private func reload(_ state: inout State) -> Bool {
         let stamps = Self.stamps(configuration)
         let isChanged = stamps != state.stamps
-        // What keeps a file from being read, such as its owner, does not show in its stamp.
+        // Retry after a failure even if the stamps are equal, since fixing a file's owner or mode does not change them.
         guard isChanged || state.failure != nil else { return false }
         state.stamps = stamps
         var loaded: TLSContext?
@@ -80,7 +79,7 @@ final class TLSContextSource: Sendable {
         } catch {
             failure = error.description
         }
-        // Connections keep the context that they began with: a new one each second would add up.
+        // Discard an equivalent context: each connection retains its context, so one per second would accumulate.
         guard isChanged || failure != state.failure else { return false }
         state.failure = failure
         if failure == nil {

@@ -1,32 +1,29 @@
-// TLSHandler.swift: TLS of one connection as a channel handler, by OpenSSL.
-// Belongs here: handshake, records in, records out, orderly close. Never here: certificates
-// (TLSContext.swift). OpenSSL reads from and writes to our ByteBuffers through a BIO of our own
-// (ByteBufferBIO.swift), so bytes are copied once each way. Records are made when plaintext is
-// written and leave with the next flush.
+// TLSHandler.swift: a channel handler that implements TLS for one connection with OpenSSL.
+// Belongs here: handshake, encryption, decryption, orderly close. Never here: certificates (TLSContext.swift).
+// OpenSSL accesses our ByteBuffers through a custom BIO (ByteBufferBIO.swift), so bytes are copied once in each
+// direction. Plaintext is encrypted on write, and the records are sent on the next flush.
 
 import COpenSSL
 import NIOCore
 
-/// The handshake is complete.
+/// Fired down the pipeline when the TLS handshake completes.
 struct TLSHandshakeEvent: Sendable {
     var applicationProtocol: String?
     var commonName: String?
-    /// What the owner's inspection found.
     var inspection: TLSInspection
 }
 
-/// What the owner of a connection makes of the other side's certificate.
+/// The result of the `inspect` callback's check of the remote side's certificate.
 struct TLSInspection: Sendable {
-    /// What is wrong with it; nil is nothing.
+    /// The reason to reject the certificate; nil if it is acceptable.
     var fault: String?
-    /// The certificate, where its names count later.
+    /// The certificate, if its names are needed later to identify a member.
     var certificate: PeerCertificate?
 }
 
-/// Which side of the connection this is.
 enum TLSRole {
     case accepting
-    /// Dialing: the certificate must be for this host name or IP address; nil where it is known by itself.
+    /// The server's certificate must match `host`, a name or IP address; nil skips that check.
     case dialing(host: String?)
 }
 
@@ -62,8 +59,8 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     /// Records that have not been flushed yet; empty without capacity when there are none.
     var records = ByteBuffer()
 
-    /// Makes the handler of one connection; `report` and `inspect`, which looks at the other
-    /// side's certificate after the handshake, are called on its event loop.
+    /// Creates the handler of one connection; `inspect` checks the remote side's certificate after the handshake, and
+    /// both callbacks run on the connection's event loop.
     init(
         role: TLSRole, buffers: TLSBuffers, context: TLSContext, peer: String,
         timeoutNanoseconds: Int64, report: @escaping (TransportEvent) -> Void,
@@ -111,7 +108,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         context.fireChannelActive()
     }
 
-    /// Sends the client's first message.
+    /// Sends the ClientHello.
     private func begin(_ context: ChannelHandlerContext) {
         guard state == .handshaking, let ssl, SSL_get_state(ssl) == TLS_ST_BEFORE else { return }
         handshake(context)
@@ -123,7 +120,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // Load balancers connect and say nothing, to see whether the port is open.
+        // A load balancer's health check connects and closes without sending data, which is not worth a report.
         let isProbe = if case .accepting = role { !hasReceived } else { false }
         if state == .handshaking, !isProbe {
             let side = if case .accepting = role { "client" } else { "other side" }
@@ -236,7 +233,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             SSL_get_verify_result(ssl) == Int(X509_V_OK),
             let subject = X509_get_subject_name(certificate)
         else { return nil }
-        // Of several the last one counts, as in etcd.
+        // If the subject has several common names, the last one is used, as in etcd.
         var index: Int32 = -1
         var next = X509_NAME_get_index_by_NID(subject, NID_commonName, index)
         while next >= 0 {
@@ -256,7 +253,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     private func decrypt(_ context: ChannelHandlerContext) {
         ERR_clear_error()
         while state == .open, let ssl {
-            // The plaintext is shorter than its records, unless OpenSSL has the beginning of one already.
+            // Plaintext is shorter than its records, so this suffices unless OpenSSL has buffered a partial record.
             buffers.plaintext.clear(
                 minimumCapacity: min(received.readableBytes, Limits.plaintextBytesMax))
             let outcome = readRecords(ssl)
@@ -274,7 +271,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// The other side sends no more, which means the same as without TLS.
+    /// Handles the end of the TLS input like a TCP half-close.
     private func endInput(_ context: ChannelHandlerContext) {
         received = ByteBuffer()
         guard context.channel.allowsHalfClosure else { return context.close(promise: nil) }
@@ -288,7 +285,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         case failed(String)
     }
 
-    /// Decrypts into the loop's plaintext buffer until a turn's worth is there or records run out.
+    /// Decrypts into the shared plaintext buffer until it has `Limits.plaintextBytesMax` or the input is consumed.
     private func readRecords(_ ssl: OpaquePointer) -> ReadOutcome {
         while buffers.plaintext.readableBytes < Limits.plaintextBytesMax {
             var result: Int32 = 0
@@ -298,7 +295,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
                 return count
             }
             if result == 1 {
-                // To ask in vain costs as much as a small record.
+                // Skip a read that would return nothing, since it costs as much as decrypting a small record.
                 if received.readableBytes == 0, SSL_has_pending(ssl) == 0 { return .needsMore }
                 continue
             }
@@ -315,7 +312,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         guard records.readableBytes > 0 || promise != nil else { return }
         let promise = self.promise
         self.promise = nil
-        // Whoever waits for the promise may write more before `writeAndFlush` returns.
+        // Detach the buffer first: the promise's callbacks may write more before `writeAndFlush` returns.
         var outgoing = records
         records = ByteBuffer()
         context.writeAndFlush(
@@ -330,7 +327,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             state == .handshaking
                 ? .handshakeFailed(peer: peer, reason: reason)
                 : .connectionFailed(peer: peer, reason: "TLS: \(reason)"))
-        // OpenSSL has written an alert that tells the other side why.
+        // Send the alert that OpenSSL has written for the remote side.
         flushRecords(context)
         release()
         context.close(promise: nil)

@@ -1,6 +1,6 @@
-// BucketAccess+Keys.swift: fetches an access key from where the environment says.
+// BucketAccess+Keys.swift: fetches an access key from the credential source that the environment selects.
 // Belongs here: STS, the container and instance endpoints, and their responses. Never here: choosing the source
-// (Settings), caching (S3Credentials.swift). No message quotes a response, which may hold a key.
+// (Settings), caching (S3Credentials.swift). Errors never quote a response, which may contain a key.
 // Source: AWS SDKs and Tools Reference Guide, "Standardized credential providers".
 
 internal import Etcd
@@ -42,7 +42,6 @@ extension BucketAccess {
         }
     }
 
-    /// Requests a role's key from STS.
     private func assume(
         _ role: AssumedRole, _ fields: [(String, String)], signedWith signer: AccessKey?,
         _ stopping: StopSignal
@@ -96,7 +95,7 @@ extension BucketAccess {
         String(decoding: bytes.prefix { $0 >= 0x20 && $0 < 0x7f }, as: UTF8.self)
     }
 
-    /// Read for each use, because the kubelet rotates it.
+    /// Reads a token file; not cached, because the kubelet rotates the token.
     private func token(in path: String) throws(S3Error) -> String {
         do throws(CommandError) {
             return Self.firstLine(of: try InputFile.contents(of: path, bytesMax: 1 << 16))
@@ -149,7 +148,7 @@ extension BucketAccess {
         var key = AccessKey(
             id: field("AccessKeyId") ?? "", secret: field("SecretAccessKey") ?? "",
             sessionToken: field(token) ?? "")
-        // They go into headers.
+        // The key ID and the session token are sent in HTTP headers.
         let isPrintable = (key.id + key.sessionToken).utf8.allSatisfy { $0 > 0x20 && $0 < 0x7f }
         guard !key.id.isEmpty, !key.secret.isEmpty, isPrintable else {
             throw .credentials("\(origin) returned no valid AccessKeyId and SecretAccessKey")

@@ -10,7 +10,7 @@ enum CredentialProcess {
     private static let timeoutNanoseconds: UInt64 = 60_000_000_000
     private static let outputBytesMax = 1 << 16
 
-    /// Runs a command line with the shell, and returns its standard output; standard error may hold secrets.
+    /// Runs a shell command and returns its standard output; discards standard error, which may contain secrets.
     static func run(_ command: String, stopping: StopSignal) throws(S3Error) -> [UInt8] {
         let (pid, output) = try spawn(command)
         defer { close(output) }
@@ -45,7 +45,7 @@ enum CredentialProcess {
         let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw failure() }
         defer { close(ends[1]) }
-        // The child gets one descriptor, as its standard input.
+        // The child inherits the socket as standard input, so the script redirects standard output to it.
         let script = "exec >&0 </dev/null 2>/dev/null; \(command)"
         let words: [String] = ["sh", "-c", script]
         let arguments = words.map { strdup($0) } + [nil]
@@ -60,7 +60,7 @@ enum CredentialProcess {
         return (pid, ends[0])
     }
 
-    /// Reads to the end; nil if that takes too long, or is too much.
+    /// Reads until EOF; nil on timeout, on too much output, or when stopping.
     private static func read(_ descriptor: Int32, stopping: StopSignal) -> [UInt8]? {
         let deadline = MonotonicClock.nanoseconds + timeoutNanoseconds
         var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))

@@ -1,5 +1,5 @@
 // S3Archive.swift: an archive in a bucket.
-// Belongs here: its files as objects. Never here: signing and sending requests (S3Bucket.swift).
+// Belongs here: mapping archive files to objects. Never here: signing and sending requests (S3Bucket.swift).
 // Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
 
 internal import Etcd
@@ -9,7 +9,7 @@ internal import Query
 internal import Settings
 internal import Transport
 
-/// Objects below a prefix.
+/// An archive whose files are the objects below a bucket prefix.
 final class S3Archive: ArchiveStore {
     /// The errors of MinIO and Ceph for a full disk or an exhausted quota.
     private static let fullCodes = [
@@ -20,7 +20,7 @@ final class S3Archive: ArchiveStore {
     private let root: String
     private let stopping: StopSignal
 
-    /// - Parameter root: what follows the bucket's own prefix; empty, or with a slash at its end.
+    /// - Parameter root: the archive's path below the bucket prefix; either empty or ending with a slash.
     init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
         (self.bucket, self.root, self.stopping) = (bucket, root, stopping)
     }

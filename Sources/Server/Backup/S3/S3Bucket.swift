@@ -1,6 +1,5 @@
-// S3Bucket.swift: requests to a bucket, and uploading a file with them.
-// Belongs here: signing, sending and repeating requests. Never here: what is stored, and when (BackupUploader.swift,
-// S3Archive.swift).
+// S3Bucket.swift: S3 requests and file uploads.
+// Belongs here: signing, sending and retrying. Never here: what is stored (BackupUploader.swift, S3Archive.swift).
 // Source: Amazon S3 API Reference, PutObject, CreateMultipartUpload, UploadPart, CompleteMultipartUpload.
 
 internal import Etcd
@@ -10,18 +9,15 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// Why a request failed.
 enum S3Error: Error, CustomStringConvertible {
     case connection(ClientError)
-    /// The server's code and words, such as "AccessDenied: Access Denied".
+    /// `reason` has the server's error code and message, such as "AccessDenied: Access Denied".
     case refused(status: Int, reason: String, isTransient: Bool = false)
     case file(DiskError)
-    /// No access key could be had.
+    /// No access key could be obtained.
     case credentials(String)
-    /// The member stops.
     case stopped
 
-    /// Whether the same request may succeed a little later.
     var isRetryable: Bool {
         switch self {
         case .connection(let error): if case .tls = error { false } else { true }
@@ -41,27 +37,27 @@ enum S3Error: Error, CustomStringConvertible {
     }
 }
 
-/// A place in a bucket, with the right to write there.
+/// A client for one prefix in a bucket, with its credentials.
 struct S3Bucket {
     private let target: ClientTarget
     private let proxy: ClientTarget?
-    /// The bucket's own path, without a slash at its end.
+    /// The bucket's URL path, without a trailing slash.
     private let root: String
     private let region: String
     private let credentials: S3Credentials
     let location: BucketLocation
-    /// Which settings are ignored, and why.
+    /// Warnings about settings that are ignored.
     let warnings: [String]
-    /// How fast files are sent; nil for as fast as they are taken.
+    /// The upload rate limit; nil for unlimited.
     var bytesPerSecond: Int64?
     /// Sent with each request that creates an object.
     var encryptionHeaders: [(String, String)] = []
-    /// Whether the caller repeats requests itself, and would rather not wait for a silent server.
+    /// Disables retries and shortens timeouts, for callers that retry themselves.
     var failsFast = false
 
-    /// One request has as much of a file, held in memory meanwhile.
+    /// The size of one part of a multipart upload, which is held in memory while it is sent.
     var partBytes = 16 << 20
-    /// The protocol's own bound.
+    /// S3's limit on the parts of one upload.
     private static let partsMax = 10_000
 
     init(_ location: BucketLocation, _ access: BucketAccess) {
@@ -77,11 +73,11 @@ struct S3Bucket {
     /// Stores an object with one request.
     func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error) {
         let response = try sendRequest("PUT", name, body: bytes, stopping: stopping)
-        // Else whoever listens there is no server for S3.
+        // A response without an ETag did not come from an S3 server.
         guard response.header("etag") != nil else { throw Self.refusal(response) }
     }
 
-    /// Whether there is an object as large as a file; false also where this may not be asked.
+    /// Whether the object exists with the same size as `file`; also false on errors such as denied access.
     func has(
         _ file: any DiskFile, as name: String, stopping: StopSignal
     ) throws(S3Error) -> Bool {
@@ -96,7 +92,7 @@ struct S3Bucket {
         }
     }
 
-    /// Copies a file; the object is there once this returns, and not before.
+    /// Uploads a file atomically, in parts if it is large.
     func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Error) {
         let size = Int(try withFileErrors { () throws(DiskError) in try file.size() })
         guard size > partBytes else {
@@ -110,11 +106,11 @@ struct S3Bucket {
             try copyParts(of: file, size, as: name, upload: upload, stopping)
         } catch {
             do throws(S3Error) {
-                // Its parts would be paid for.
+                // Abort the multipart upload, because its stored parts would be billed.
                 _ = try sendRequestOnce(
                     "DELETE", name, [("uploadId", upload)], timeoutsMax: 1, stopping: StopSignal())
             } catch {
-                // The first reason says more; a rule of the bucket can remove what is left.
+                // The original error is more useful, and a lifecycle rule can remove the leftover parts.
             }
             throw error
         }
@@ -145,7 +141,7 @@ struct S3Bucket {
                 "POST", name, [("uploadId", upload)], body: Array(list.utf8),
                 expecting: "CompleteMultipartUploadResult", stopping: stopping)
         } catch .refused(404, let reason, _) {
-            // It was done, and the answer to that was lost.
+            // An earlier attempt may have completed the upload, and its response was lost.
             if try has(file, as: name, stopping: stopping) { return }
             throw .refused(status: 404, reason: reason)
         }
@@ -171,10 +167,10 @@ struct S3Bucket {
 
     // MARK: requests
 
-    /// Asks again, a little later each time, where a server is busy or a connection broke.
+    /// Sends a request, and retries with exponential backoff if the server is busy or the connection fails.
     ///
     /// - Parameters:
-    ///   - name: that of an object below the prefix; nil for the bucket itself.
+    ///   - name: the object's name below the prefix; nil for the bucket itself.
     ///   - result: the XML element that the response must have. A server sends status 200 before it has assembled the
     ///     parts, so a failure may leave the body without a result.
     func sendRequest(
@@ -227,7 +223,7 @@ struct S3Bucket {
         var headers = [
             ("host", target.hostHeader), ("x-amz-content-sha256", bodyDigest), ("x-amz-date", now),
         ]
-        // Buckets that keep objects from being changed want this one.
+        // Buckets with Object Lock require Content-MD5.
         if method == "PUT", let checksum = MD5.of(body) {
             var text: [UInt8] = []
             checksum.withUnsafeBytes { Base64.encode($0, into: &text) }
@@ -253,12 +249,12 @@ struct S3Bucket {
         } catch {
             throw stopping.isTriggered ? .stopped : .connection(error)
         }
-        // An error that occurs after the status was sent is in the body. That of a GET is the object.
+        // An error that occurs after the status was sent is in the body, except for a GET, whose body is the object.
         let hasError = method != "GET" && Self.element("Code", of: response.body) != nil
         guard (200..<300).contains(response.status), !hasError else {
             let code = Self.element("Code", of: response.body) ?? ""
             if Self.staleKeyCodes.contains(code), replacementKey == nil {
-                // A key that was rotated or revoked need not fail a whole upload.
+                // Retry with a fresh key, so that a rotated or revoked key does not fail the whole upload.
                 credentials.invalidate()
                 let fresh = try credentials.key(stopping: stopping)
                 if fresh != key {
@@ -272,7 +268,7 @@ struct S3Bucket {
         return response
     }
 
-    /// Silences of five seconds after which no answer comes any more: a server may put many parts together.
+    /// The number of 5 s read timeouts before a request fails; high because assembling many parts is slow.
     private static let timeoutsMax = 60
     private static let shortTimeoutsMax = 3
     private static let staleKeyCodes = [
@@ -294,19 +290,19 @@ struct S3Bucket {
             isTransient: isTransient)
     }
 
-    /// Errors after which the same request is repeated, whatever their status: RequestTimeout comes with 400.
+    /// Error codes that are retried regardless of the HTTP status; RequestTimeout comes with status 400.
     private static let transientCodes = [
         "InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown",
     ]
 
     private static let reasonLengthMax = 300
 
-    /// The text of the first element of a name in an XML document; nil if there is none.
+    /// The text of the first XML element with this name; nil if there is none.
     static func element(_ name: String, of document: [UInt8]) -> String? {
         elements(name, of: document).first
     }
 
-    /// The texts of all elements of a name, which are not nested in each other.
+    /// The texts of all XML elements with this name, which must not be nested in each other.
     static func elements(_ name: String, of document: [UInt8]) -> [String] {
         let (open, close) = (Array("<\(name)>".utf8), Array("</\(name)>".utf8))
         var (texts, start): ([String], Int?) = ([], nil)

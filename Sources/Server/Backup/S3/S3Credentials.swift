@@ -9,7 +9,7 @@ internal import Synchronization
 /// The credentials of one thread's requests.
 final class S3Credentials: Sendable {
     private struct State {
-        /// The last source that the shared files resolved to.
+        /// The last valid credential source from the AWS config and credentials files.
         var source: CredentialSource
         var reloadProblem: String?
         var key: AccessKey?
@@ -27,18 +27,18 @@ final class S3Credentials: Sendable {
         state = Mutex(State(source: access.source))
     }
 
-    /// What to add to an error if the key could not be reloaded from the shared files; otherwise empty.
+    /// A suffix for error messages if reloading the AWS config or credentials file failed; otherwise empty.
     var reloadNote: String {
         state.withLock { $0.reloadProblem }.map { " (cannot reload the key: \($0))" } ?? ""
     }
 
-    /// A key that is valid now.
+    /// Returns the cached key, or fetches a new one if a refresh is due.
     func key(stopping: StopSignal) throws(S3Error) -> AccessKey {
         let now = WallClock.secondsSince1970
         let cached = state.withLock { $0 }
         if let key = cached.key, now < cached.refreshAt { return key }
         let source = reloadSource()
-        // The files do not say when their key expires, so they are read for each request.
+        // A key in a profile has no known expiry, so the files are reread for each request.
         if case .profileKey(let key) = source { return key }
         do throws(S3Error) {
             let key = try access.fetchKey(from: source, stopping: stopping)
@@ -46,17 +46,17 @@ final class S3Credentials: Sendable {
             state.withLock { ($0.key, $0.refreshAt) = (key, refreshAt ?? .max) }
             return key
         } catch {
-            // The old one will do until it expires.
+            // Fall back to the cached key until it expires.
             if let key = cached.key, now < key.expiry ?? now { return key }
             guard case .credentials(let reason) = error else { throw error }
             throw .credentials(reason + reloadNote)
         }
     }
 
-    /// Has the next request fetch a key, because the server has refused this one.
+    /// Forces the next request to fetch a new key, after the server has rejected the cached one.
     func invalidate() { state.withLock { $0.refreshAt = 0 } }
 
-    /// Keeps the last good source while the files are missing, incomplete or changed in more than the key.
+    /// Rereads the AWS files; keeps the last valid source if they are missing, incomplete or changed beyond the key.
     private func reloadSource() -> CredentialSource {
         do throws(ConfigurationError) {
             let source = try access.reloadedSource()

@@ -1,25 +1,24 @@
-// S3Signature.swift: what proves to a server for S3 or STS who makes a request.
-// Belongs here: version 4 of AWS's signatures. Never here: requests (S3Bucket.swift).
-// Source: AWS, "Signature Calculations for the Authorization Header", whose examples the tests have.
+// S3Signature.swift: authenticates requests to S3 and STS.
+// Belongs here: AWS Signature Version 4. Never here: sending requests (S3Bucket.swift).
+// Source: AWS, "Signature Calculations for the Authorization Header"; the tests use its examples.
 
 internal import Etcd
 internal import Member
 
-/// Signs requests with a key.
 struct S3Signature {
     let keyID: String
     let secret: String
     let region: String
     var service = "s3"
 
-    /// A request, as far as it is signed.
+    /// The signed parts of a request.
     struct Request {
         var method: String
-        /// Encoded, from the first slash on.
+        /// Percent-encoded, with a leading slash.
         var path: String
-        /// Names and values, not encoded yet.
+        /// Not yet percent-encoded.
         var query: [(name: String, value: String)] = []
-        /// Names in lower case, in order; `host` among them.
+        /// Sorted by lowercase name; must include `host`.
         var headers: [(name: String, value: String)]
         /// SHA-256 of the body, in hexadecimal.
         var bodyDigest: String
@@ -27,7 +26,7 @@ struct S3Signature {
 
     /// The value of the header `Authorization`.
     ///
-    /// - Parameter time: as `20130524T000000Z`; the header `x-amz-date` has the same.
+    /// - Parameter time: the value of the header `x-amz-date`, such as `20130524T000000Z`.
     func authorization(of request: Request, at time: String) -> String {
         let names = request.headers.map(\.name).joined(separator: ";")
         let lines =
@@ -51,7 +50,7 @@ struct S3Signature {
             .map { "\(encoded($0.name))=\(encoded($0.value))" }.joined(separator: "&")
     }
 
-    /// Encodes all bytes but those that need none.
+    /// Percent-encodes all bytes except unreserved characters and those in `allowed`.
     static func encoded(_ text: String, allowing allowed: String = "") -> String {
         text.percentEncoded(allowing: "-._~\(allowed)")
     }

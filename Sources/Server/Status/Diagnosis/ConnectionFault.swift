@@ -1,6 +1,5 @@
 // ConnectionFault.swift: the kind of a failure to reach a member, and what an operator does about it.
-// Belongs here: classifying the messages of Transport, which also come from other members as text. Never here: making
-// connections.
+// Belongs here: classifying Transport's error messages, including those that peers report. Never here: connecting.
 
 /// Why a connection could not be used.
 package enum ConnectionFault {
@@ -9,7 +8,7 @@ package enum ConnectionFault {
         localFile,
         other
 
-    /// Phrases of each kind, in the order in which they are tried.
+    /// The message substrings that identify each fault; the first match wins.
     private static let phrases: [(ConnectionFault, [String])] = [
         (.localFile, ["of this command cannot be used"]),
         (.starting, ["(busy)", "is in no cluster yet"]),
@@ -49,7 +48,7 @@ package enum ConnectionFault {
         self = Self.phrases.first { $0.1.contains { text.contains($0.lowercased()) } }?.0 ?? .other
     }
 
-    /// A few words for a table.
+    /// A short description for a table cell.
     var label: String {
         switch self {
         case .refused: "connection refused"
@@ -65,12 +64,12 @@ package enum ConnectionFault {
         }
     }
 
-    /// Whether something does listen there.
+    /// Whether the fault shows that a process is listening at the address.
     var isListening: Bool {
         [.certificate, .scheme, .starting, .wrongMember, .rejected, .login].contains(self)
     }
 
-    /// What to do if a member cannot reach this one.
+    /// Advice for when other members cannot connect to the member `name`.
     func advice(forPeer name: String) -> String {
         switch self {
         case .refused:

@@ -1,5 +1,5 @@
 // Diagnosis+JSON.swift: the diagnosis for programs: `martlet status --format=json`, and the status page.
-// Belongs here: the fields and their names, which are a promise to scripts. Never here: text for people.
+// Belongs here: the field names, which are a stable interface for scripts. Never here: human-readable output.
 
 package import Etcd
 
@@ -15,7 +15,7 @@ extension JSON {
 }
 
 extension Diagnosis {
-    /// The fields of the document; what is not known is null.
+    /// The fields of the JSON document; unknown values are null.
     package var jsonFields: [(String, JSON)] {
         [
             ("state", JSON(state.rawValue)), ("verdict", JSON(verdict)),
@@ -98,7 +98,7 @@ extension Diagnosis {
 }
 
 extension Int64 {
-    /// Nil for 0, which a report has for what it does not know.
+    /// Nil for 0, which means "unknown" in a report.
     fileprivate var known: Int64? { self > 0 ? self : nil }
 
     fileprivate var milliseconds: Double? { known.map { Double($0) / 1000 } }

@@ -1,11 +1,11 @@
 // Diagnosis.swift: the verdict on a cluster, and the findings behind it.
-// Belongs here: their order, and how they add up. Never here: the rules (Survey+….swift), presentation.
+// Belongs here: ordering findings, and deriving the verdict. Never here: the rules (Survey+….swift), presentation.
 
 internal import Etcd
 
 /// Something that an operator should act on.
 package struct Finding {
-    /// What programs and `--ignore` call it.
+    /// The finding's ID in JSON output and for `--ignore`.
     package enum Kind: String, CaseIterable {
         case unreachable
         case quorumLost = "quorum-lost"
@@ -38,11 +38,10 @@ package struct Finding {
         case loggedError = "logged-error"
     }
 
-    /// How much it matters.
     enum Impact: Int {
-        /// The cluster serves as it should, for now.
+        /// The cluster works normally, but may not keep doing so.
         case risk
-        /// It is slower, or tolerates fewer failures.
+        /// The cluster is slower, or tolerates fewer failures.
         case degradation
         /// Requests fail, or data is in danger.
         case critical
@@ -62,7 +61,7 @@ package struct Finding {
     package var severity: String { impact == .critical ? "critical" : "warning" }
 }
 
-/// What a survey comes to.
+/// The verdict and findings derived from a survey.
 package struct Diagnosis {
     enum State: String {
         case healthy, degraded
@@ -74,13 +73,12 @@ package struct Diagnosis {
     /// The most severe first.
     package var findings: [Finding]
 
-    /// - Parameter ignored: kinds of findings to leave out.
     package init(_ survey: Survey, ignoring ignored: [Finding.Kind] = []) {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings
-        // An error in the log is news only where nothing else explains it.
+        // Report logged errors only if no degradation or critical finding could explain them.
         if all.allSatisfy({ $0.impact == .risk }) {
             let isBackupFailing = survey.reporting.contains {
                 $0.report.has(.backupFailing) || $0.report.has(.uploadFailing)
@@ -115,7 +113,7 @@ package struct Diagnosis {
         }
     }
 
-    /// The exit status, as monitoring plugins have it.
+    /// The exit status, following the convention of Nagios plugins.
     package var exitStatus: Int32 {
         switch state {
         case .unknown: 3
@@ -125,7 +123,7 @@ package struct Diagnosis {
         }
     }
 
-    /// A few words on whether a member works.
+    /// A short description of a member's health.
     package func condition(of member: Survey.Member) -> String {
         guard let report = member.report else {
             return survey.isConnected(member) ? "up, no details" : survey.outage(of: member).label
@@ -141,7 +139,7 @@ package struct Diagnosis {
             ? "learner" : member.row.id == survey.leader?.row.id ? "leader" : "voter"
     }
 
-    /// Which failure detection is in effect; nil if the members do not say.
+    /// The failure detection in effect; nil if no member reports it.
     package var failureDetection: String? {
         let known = survey.reporting.filter { !$0.report.has(.partial) }
         let kinds = Set(known.map(\.report.failureDetection))
@@ -164,7 +162,7 @@ extension MemberReport {
     /// The bytes that count toward the quota; etcd counts its whole file.
     package var quotaUse: Int64 { isEtcd ? databaseBytes : bytesInUse }
 
-    /// The earliest end of its certificates' validity, in seconds since 1970.
+    /// The earliest expiry of the member's certificates, in seconds since 1970.
     package var certificateExpiry: Int64? { certificates.map(\.notAfter).min() }
 
     /// The longest round trip to a connected peer.

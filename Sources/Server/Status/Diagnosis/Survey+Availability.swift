@@ -1,5 +1,5 @@
 // Survey+Availability.swift: findings about the quorum, members that are down or lag, and the network between them.
-// Belongs here: these rules and their words. Never here: storage, certificates and settings (the files beside it).
+// Belongs here: these rules and their messages. Never here: storage, certificates and settings.
 
 internal import Etcd
 
@@ -101,7 +101,7 @@ extension Survey {
 
     // MARK: members
 
-    /// Why a member without a report does not take part, by the most telling of the errors.
+    /// Why a member without a report is unavailable, based on the most informative connection error.
     func outage(of member: Member) -> (label: String, fault: ConnectionFault, evidence: [String]) {
         let links = links(to: member)
         let peers = links.filter { !$0.link.isConnected && !$0.link.failure.isEmpty }
@@ -112,7 +112,7 @@ extension Survey {
         evidence += member.clientFailure.map { ["this command: \($0)"] } ?? []
         let faults = peers.map { ConnectionFault($0.link.failure) }
         let client = member.clientFailure.map(ConnectionFault.init)
-        // A closed client port says nothing about a process that peers are connected to.
+        // If peers are connected to the member, it is running but unresponsive, whatever its client port does.
         let unresponsive: ConnectionFault? = links.contains(where: \.link.isConnected) ? .timedOut : nil
         let fault =
             faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client ?? .timedOut

@@ -1,5 +1,5 @@
-// Survey+Certificates.swift: findings about certificates that do not fit, have expired or cannot be loaded.
-// Belongs here: these rules and their words. Never here: reading certificates (Configuration+Certificates.swift).
+// Survey+Certificates.swift: findings about certificates that name the wrong host, expire or cannot be loaded.
+// Belongs here: these rules and their messages. Never here: reading certificates (Configuration+Certificates.swift).
 
 extension Survey {
     var certificateFindings: [Finding] {
@@ -34,7 +34,7 @@ extension Survey {
 
     private var expiry: Finding? {
         let due = reporting.flatMap { name, report in
-            // One file often has several uses.
+            // Report each file once, even if it has several uses.
             report.certificates.enumerated().filter { index, certificate in
                 !report.certificates[..<index].contains { $0.file == certificate.file }
             }.compactMap { _, certificate in
@@ -55,13 +55,13 @@ extension Survey {
 }
 
 extension CertificateReport {
-    /// As in the alert MartletCertificateExpiring.
+    /// How long before expiry to warn; the same as in the alert MartletCertificateExpiring.
     package static let noticeSeconds = 14 * 86_400.0
 
     /// - Parameter now: in seconds since 1970.
     package func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
 
-    /// What is wrong with its dates, or soon will be; nil if nothing is.
+    /// Describes a certificate that is not yet valid, has expired or expires soon; otherwise nil.
     package func expiryText(now: Int64) -> String? {
         let left = Double(notAfter) - Double(now)
         let subject = "the \(use) certificate \(file)"

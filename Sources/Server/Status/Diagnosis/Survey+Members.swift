@@ -1,10 +1,10 @@
 // Survey+Members.swift: findings about members that are up, but duplicated, unstable or without a vote.
-// Belongs here: these rules and their words. Never here: members that are down (Survey+Availability.swift).
+// Belongs here: these rules and their messages. Never here: members that are down (Survey+Availability.swift).
 
 internal import Etcd
 
 extension Survey {
-    /// A rolling restart or two stay below this.
+    /// This many disconnects in five minutes count as flapping; one or two rolling restarts cause fewer.
     private static let disconnectsMax: Int64 = 4
 
     var memberFindings: [Finding] {
@@ -31,7 +31,7 @@ extension Survey {
         let broken = links(to: member).filter { $0.link.disconnects >= Self.disconnectsMax }
         guard !broken.isEmpty else { return nil }
         let uptime = Units.duration(seconds: Double(max(2, report.uptimeSeconds)))
-        // A member that has just started has counted nothing itself.
+        // A restart resets a member's own disconnect counts, which distinguishes it from a bad network.
         let hasRestarted =
             report.uptimeSeconds < 300 && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }
         return Finding(
@@ -51,7 +51,7 @@ extension Survey {
         members.indices.flatMap { index in
             members[(index + 1)...].compactMap { other in
                 let member = members[index]
-                // All members may advertise one load balancer, or localhost.
+                // A URL that all members share is legitimate: a load balancer, or localhost.
                 guard
                     let url = member.row.clientURLs.first(where: other.row.clientURLs.contains),
                     !members.allSatisfy({ $0.row.clientURLs.contains(url) })
@@ -67,7 +67,7 @@ extension Survey {
 
     /// Learners whose votes would let the cluster tolerate more failures.
     private var idleLearners: Finding? {
-        // An older release sends no report, so it may be connected and have nothing.
+        // Require a report: a learner on an older release sends none, and may be connected without having any data.
         let ready = members.filter {
             $0.row.isLearner && $0.report != nil && isFollowing($0) && !isLagging($0)
         }

@@ -1,13 +1,13 @@
 // Survey+Operation.swift: findings about load, latency, clocks, releases and settings.
-// Belongs here: these rules, their thresholds and their words. Never here: availability, storage and certificates.
+// Belongs here: these rules, their thresholds and messages. Never here: availability, storage and certificates.
 
 internal import Etcd
 
 extension Survey {
-    /// One API server is a cluster's only client, and sends far fewer requests.
+    /// High enough not to flag a Kubernetes API server, which is often a cluster's only client.
     private static let busyRequestsPerSecond = 500.0
     private static let busyShare = 0.8
-    /// So many unplanned leader changes within so many seconds are too many.
+    /// The threshold for reporting unplanned leader changes as too frequent.
     private static let frequentChanges = (count: 3, seconds: 900.0)
 
     var operationFindings: [Finding] {
@@ -55,7 +55,7 @@ extension Survey {
 
     private var slowNetwork: Finding? {
         let slow = reporting.flatMap { name, report in
-            // Heartbeats are meant to be no more frequent than round trips; etcd's default is 100 ms.
+            // The round-trip time should not exceed the heartbeat interval; etcd's default is 100 ms.
             let limit = Double(max(100, report.heartbeatMilliseconds)) * 1000
             return report.links.filter {
                 $0.isConnected && Double($0.roundTripMicroseconds) > limit

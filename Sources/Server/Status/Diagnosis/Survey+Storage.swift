@@ -1,14 +1,14 @@
 // Survey+Storage.swift: findings about disks, corruption, the quota, compaction and backups.
-// Belongs here: these rules, their thresholds and their words. Never here: the network, certificates and settings.
+// Belongs here: these rules, their thresholds and messages. Never here: the network, certificates and settings.
 
 extension Survey {
     /// Five times what the hardware requirements allow for the slowest fsyncs.
     private static let slowFsyncMicroseconds: Int64 = 50_000
     private static let diskWaitMillisecondsMax: Int64 = 1000
-    /// The member logs a warning at the same share.
+    /// The same fraction of the quota at which the member logs a warning.
     private static let quotaShareMax = 0.8
     private static let uncompactedRevisionsMax = 100_000.0
-    /// A daily snapshot counts as a backup.
+    /// A little over a day, so that a daily snapshot counts as a backup.
     private static let snapshotSecondsMax = 26 * 3600.0
 
     var storageFindings: [Finding] {
@@ -123,7 +123,7 @@ extension Survey {
 
     private var backups: Finding? {
         let known = reporting.filter { !$0.report.has(.partial) }
-        // The member that made the last backup may be among those that are missing.
+        // Require reports from all members, since a missing one may have made the last backup.
         guard let report = leader?.report, known.count == members.count else { return nil }
         let failures =
             known.filter { $0.report.has(.backupFailing) }.map {
@@ -140,7 +140,7 @@ extension Survey {
         let newest =
             last > 0
             ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
-        // A former leader does not try again, so its failure stays.
+        // Only the leader's failure counts: a former leader does not retry, so its failure flag never clears.
         if report.has(.backupFailing) || report.has(.uploadFailing) {
             return Finding(
                 .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],

@@ -1,17 +1,17 @@
 // Survey.swift: the reports of a cluster, sorted by member.
-// Belongs here: which reports belong together, who leads, and who works. Never here: findings, and asking.
+// Belongs here: grouping reports, finding the leader and the healthy members. Never here: findings, polling.
 
 package import Etcd
 
 /// What is known of a cluster at one moment.
 package struct Survey {
-    /// What came of asking at a client URL.
+    /// The result of querying one client URL.
     package struct Attempt {
         package let url: EndpointURL
-        /// The report of the member there, then those that it relayed; none if it failed.
+        /// The responding member's report, followed by the peer reports it relayed; empty on failure.
         package var reports: [MemberReport] = []
         var failure = ""
-        /// Whether the operator named the URL.
+        /// Whether the operator specified the URL, as opposed to it being discovered or guessed.
         package var isGiven = false
 
         package init(
@@ -31,16 +31,16 @@ package struct Survey {
         package var name: String { row.name.isEmpty ? row.id.idText : row.name }
     }
 
-    /// In the order of their names.
+    /// Sorted by name.
     package private(set) var members: [Member] = []
     /// Reports of another cluster, or of another incarnation of this one.
     private(set) var foreign: [MemberReport] = []
-    /// Failures at URLs that the operator named, and that are no member's.
+    /// Failures at URLs that the operator specified and that belong to no member.
     private(set) var strayFailures: [String] = []
-    /// The report with the newest membership; nil if nobody responded.
+    /// The report with the newest membership; nil if no member responded.
     package private(set) var newest: MemberReport?
 
-    /// As one member sees the cluster.
+    /// Builds a survey from the reports that one member collected.
     init(reports: [MemberReport]) {
         var distinct: [MemberReport] = []
         for report in reports
@@ -62,7 +62,7 @@ package struct Survey {
         members.sort { ($0.name.count, $0.name) < ($1.name.count, $1.name) }
     }
 
-    /// As a client sees it.
+    /// Builds a survey from a client's queries, including the client URLs that failed.
     package init(attempts: [Attempt]) {
         let direct = attempts.compactMap(\.reports.first)
         self.init(reports: direct + attempts.flatMap { $0.reports.dropFirst() })
@@ -88,7 +88,6 @@ package struct Survey {
             : "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)"
     }
 
-    /// The members that have reported.
     package var reporting: [(name: String, report: MemberReport)] {
         members.compactMap { member in member.report.map { (member.name, $0) } }
     }
@@ -101,7 +100,7 @@ package struct Survey {
         members.first { $0.row.id == id }?.name ?? id.idText
     }
 
-    /// A message with the name after each member's ID.
+    /// Inserts the member's name after each member ID in `text`.
     func addingMemberNames(_ text: String) -> String {
         members.filter { !$0.row.name.isEmpty }.reduce(text) { text, member in
             text.replacing(
@@ -109,7 +108,7 @@ package struct Survey {
         }
     }
 
-    /// The leader of the newest term in which anybody knows one.
+    /// The leader of the highest term for which any member reports one.
     var leader: Member? {
         let newestWithLeader = reporting.map(\.report).filter { $0.leader != 0 }.max {
             $0.term < $1.term
@@ -120,12 +119,12 @@ package struct Survey {
         }
     }
 
-    /// How the reporting members' connections to a member are.
+    /// The state of each reporting member's connection to `member`.
     func links(to member: Member) -> [(from: String, link: LinkReport)] {
         reporting.compactMap { name, report in report.link(to: member.row.id).map { (name, $0) } }
     }
 
-    /// Whether a member without a report takes part all the same: it runs etcd or an older release.
+    /// Whether peers are connected to a member that cannot send reports, because it runs etcd or an older release.
     func isConnected(_ member: Member) -> Bool {
         let isUnresponsive = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
         return reporting.contains { _, report in
@@ -144,13 +143,13 @@ package struct Survey {
         return committed - min(applied, committed)
     }
 
-    /// Whether a member lacks more than what is under way.
+    /// Whether a member is stalled, or is further behind than in-flight entries explain.
     func isLagging(_ member: Member) -> Bool {
         guard let leader = leader?.report, let report = member.report else { return false }
         return report.has(.stalled) || report.applied < leader.earlierCommitted
     }
 
-    /// Whether a member follows the leader, or is it.
+    /// Whether a member is the leader or follows it.
     func isFollowing(_ member: Member) -> Bool {
         guard let leader else { return false }
         guard let report = member.report else { return isConnected(member) }
@@ -163,9 +162,9 @@ package struct Survey {
         return max(0, voters.count { isFollowing($0) && !isLagging($0) } - quorum)
     }
 
-    /// The last leader changes, the newest first.
+    /// The recent leader changes, newest first.
     ///
-    /// The new leader knows best how long the outage was, and only the former one knows why it transferred.
+    /// The outage duration comes from the new leader if possible; only the former leader knows a transfer's reason.
     package var leaderChanges: [LeaderChange] {
         var byTerm: [UInt64: LeaderChange] = [:]
         let seen = reporting.flatMap { _, report in report.leaderChanges.map { (report.id, $0) } }

@@ -1,17 +1,16 @@
-// Units.swift: numbers with their units, for people.
-// Belongs here: rounding and words. Never here: tables (TextTable.swift).
-// The numbers may come from other members, so none of them may trap.
+// Units.swift: human-readable numbers with units.
+// Belongs here: rounding and unit names. Never here: tables (TextTable.swift).
+// The numbers may come from other members, so no input may cause a trap.
 
 internal import Offline
 
-/// Short texts of quantities.
 package enum Units {
     /// "1 member", "3 members".
     package static func count(_ count: Int, _ noun: String) -> String {
         "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
 
-    /// With one decimal below ten.
+    /// Rounds to one decimal below ten, and to an integer otherwise.
     package static func number(_ value: Double) -> String {
         MetricFamily.number(abs(value) < 10 ? (value * 10).rounded() / 10 : value.rounded())
     }
@@ -27,7 +26,7 @@ package enum Units {
         microseconds < 100 ? "<0.1 ms" : duration(seconds: Double(microseconds) / 1e6)
     }
 
-    /// In the largest unit of which it has at least two, or in milliseconds.
+    /// Formats a duration in the largest unit that gives a value of at least 2, or else in milliseconds.
     package static func duration(seconds: Double) -> String {
         let units: [(seconds: Double, name: String)] = [
             (86_400, "days"), (3600, "h"), (60, "min"), (1, "s"),
@@ -36,7 +35,7 @@ package enum Units {
         return "\(number(max(0, seconds) / unit.seconds)) \(unit.name)"
     }
 
-    /// "2026-01-02T03:04:05Z", of seconds since 1970.
+    /// Formats a Unix time as "2026-01-02T03:04:05Z".
     package static func time(seconds: Int64) -> String {
         var bytes: [UInt8] = []
         LogTimestamp(millisecondsSince1970: min(max(seconds, 0), 253_402_300_799) * 1000).write(

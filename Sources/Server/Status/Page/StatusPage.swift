@@ -9,13 +9,13 @@ internal import Member
 internal import NIOCore
 internal import Transport
 
-/// The page on one event loop.
+/// Serves the status page on one event loop.
 struct StatusPage {
     let reporter: ClusterReporter
     let loop: any EventLoop
 
     private static let dataPath = "/status.json"
-    /// The charts have at most so many points.
+    /// The maximum number of points in a chart.
     private static let pointsMax = 240
 
     private static let document = Array(
@@ -29,7 +29,7 @@ struct StatusPage {
 
         """.utf8)
 
-    /// Only the page's own style and script run, whatever a member is named.
+    /// A Content Security Policy that allows only the page's own style and script, so member names cannot inject code.
     private static let policy =
         "default-src 'none'; style-src \(source(style)); script-src \(source(script)); connect-src 'self'; "
         + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -44,7 +44,7 @@ struct StatusPage {
 
     static func owns(_ path: String) -> Bool { path == "/" || path == dataPath }
 
-    /// Responds to a GET of one of its paths, perhaps in a later turn.
+    /// Responds to a GET of the page or its data, possibly asynchronously.
     func respond(to path: String, _ respond: @escaping (HTTPResponse) -> Void) {
         func send(_ type: String, _ body: [UInt8]) {
             let headers = [

@@ -1,26 +1,25 @@
 // ClusterReporter.swift: gets the reports of all members for the status page and for `martlet status`.
-// Belongs here: sharing one round among callers, and a replica loop that does not respond. Never here: the round itself
-// (ReportExchange.swift).
+// Belongs here: sharing a round among callers, handling a hung replica. Never here: the round (ReportExchange.swift).
 
 internal import Machine
 internal import Member
 internal import NIOCore
 internal import Synchronization
 
-/// The source of reports for all event loops.
+/// Collects cluster reports on behalf of all event loops.
 final class ClusterReporter: Sendable {
     private struct Round {
         let reports: EventLoopFuture<[MemberReport]>
         var ended: Tick?
     }
 
-    /// Anybody may ask, so rounds are this far apart; a result is never reused, as a member may have died since.
+    /// The minimum gap between rounds, which need no login; results are not cached, as a member may have failed since.
     private static let pauseMilliseconds: UInt64 = 100
-    /// After this, the replica's loop counts as hung.
+    /// If a round takes longer, the replica's loop counts as hung.
     private static let timeout = ReportExchange.timeout + .milliseconds(400)
 
     let observer: MemberObserver
-    /// Weak, because the network can open the client ports, which hold this.
+    /// Weak to avoid a cycle: the peer network references the client ports, which retain this reporter.
     private weak let peers: PeerNetwork?
     private let latest = Mutex<Round?>(nil)
 
@@ -28,7 +27,7 @@ final class ClusterReporter: Sendable {
         (self.observer, self.peers) = (observer, peers)
     }
 
-    /// Passes on this member's report and then those of its peers, on the caller's loop.
+    /// Calls `done` on `loop` with this member's report, followed by its peers' reports.
     func collect(on loop: any EventLoop, _ done: @escaping ([MemberReport]) -> Void) {
         var newPromise: EventLoopPromise<[MemberReport]>?
         var pause: UInt64 = 0
@@ -53,7 +52,7 @@ final class ClusterReporter: Sendable {
     private func begin(_ promise: EventLoopPromise<[MemberReport]>, on loop: any EventLoop) {
         observer.refresh()
         let fallback = loop.scheduleTask(in: Self.timeout) {}
-        // This also runs if the loop shuts down first, so the promise is never left open.
+        // This also runs if the loop shuts down first, so the promise is always completed.
         fallback.futureResult.whenComplete { [observer] _ in
             var own = observer.report()
             own.set(.hung)

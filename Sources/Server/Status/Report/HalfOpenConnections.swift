@@ -5,18 +5,17 @@
 
 internal import Glibc
 
-/// The sockets in the state SYN_RECV.
 enum HalfOpenConnections {
     private static let synReceived: Substring = "03"
 
-    /// The remote addresses of those at some local ports.
+    /// The remote addresses of the sockets in state SYN_RECV on the given local ports.
     static func hosts(at ports: [Int]) -> [String] {
         ["/proc/net/tcp", "/proc/net/tcp6"].flatMap {
             hosts(in: ProcessStatistics.text(of: $0), at: ports)
         }
     }
 
-    /// The same, from the text of one table.
+    /// Extracts the remote addresses of SYN_RECV sockets from the contents of /proc/net/tcp or tcp6.
     static func hosts(in table: String, at ports: [Int]) -> [String] {
         table.split(separator: "\n").compactMap { line in
             let fields = line.split(separator: " ", maxSplits: 4)
@@ -31,7 +30,7 @@ enum HalfOpenConnections {
         var words = stride(from: 0, to: digits.count - 7, by: 8).compactMap {
             UInt32(String(digits[$0..<$0 + 8]), radix: 16)
         }
-        // A socket for both families sees IPv4 as ::ffff:a.b.c.d.
+        // A dual-stack socket shows IPv4 addresses as ::ffff:a.b.c.d.
         if words.starts(with: [0, 0, UInt32(0xffff).bigEndian]) { words.removeFirst(3) }
         guard words.count == 1 || words.count == 4 else { return nil }
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))

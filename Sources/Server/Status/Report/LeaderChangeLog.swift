@@ -5,7 +5,7 @@ internal import Machine
 internal import Member
 internal import Raft
 
-/// Follows the leadership of the cluster; all moments are milliseconds of the monotonic clock.
+/// Tracks leader changes; all `now` values are monotonic milliseconds.
 struct LeaderChangeLog {
     /// The oldest first.
     private(set) var changes: [LeaderChange] = []
@@ -24,7 +24,6 @@ struct LeaderChangeLog {
 
     init(of ownID: UInt64) { self.ownID = ownID }
 
-    /// A Raft message has arrived.
     mutating func received(_ message: Message, now: UInt64) {
         switch message.body {
         case .heartbeat, .append, .committed:
@@ -37,18 +36,15 @@ struct LeaderChangeLog {
         }
     }
 
-    /// A connection with a member has closed.
     mutating func disconnected(_ member: UInt64, now: UInt64) {
-        // The connections of a leader that is silent are closed from this side, some seconds later.
+        // Ignore a late close: this member itself closes the connections of an unresponsive leader after some seconds.
         guard member == leader, closed == nil, now < lastHeard + Self.causeMilliseconds else {
             return
         }
         closed = now
     }
 
-    /// Takes what the replica reports.
-    ///
-    /// - Parameter time: milliseconds since 1970.
+    /// Records a replica event; `time` is in milliseconds since 1970.
     mutating func record(
         _ event: ReplicaEvent, now: UInt64, time: Int64 = WallClock.nanosecondsSince1970 / 1_000_000
     ) {

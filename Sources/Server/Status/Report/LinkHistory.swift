@@ -1,7 +1,7 @@
 // LinkHistory.swift: what has recently happened to the connections with one member.
 // Belongs here: remembering it for a while. Never here: judging it (Status/Diagnosis).
 
-/// All moments are milliseconds of the monotonic clock.
+/// The recent connection events of one peer; all times are monotonic milliseconds.
 struct LinkHistory {
     /// The IP address from which the member last connected.
     private(set) var address: String?
@@ -11,13 +11,11 @@ struct LinkHistory {
     private static let disconnectWindowMilliseconds: UInt64 = 300_000
     private static let cloneWindowMilliseconds: UInt64 = 60_000
 
-    /// The member has connected.
     mutating func connected(from address: String) {
-        // After a host's reboot, the member itself is refused until its old connection has timed out.
+        // Clear the suspected clone: after a reboot, the real member is refused until its old connection times out.
         (self.address, clone) = (address, nil)
     }
 
-    /// The connection to the member has closed.
     mutating func disconnected(now: UInt64) {
         disconnectTimes = disconnectTimes.suffix(99) + [now]
     }

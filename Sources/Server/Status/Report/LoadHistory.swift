@@ -5,7 +5,7 @@ internal import DequeModule
 
 /// Samples at regular intervals, the oldest first.
 struct LoadHistory {
-    /// A count of operations and the time that they took, both since the start.
+    /// A cumulative count of operations and their total duration, since the member started.
     struct Total {
         var count = 0.0
         var seconds = 0.0
@@ -39,14 +39,14 @@ struct LoadHistory {
         samples.append(sample)
     }
 
-    /// The newest sample that is at least so many seconds old, or else the first.
+    /// The newest sample that is at least `seconds` old, or else the oldest sample.
     func sample(secondsAgo seconds: Int64) -> Sample {
         samples[max(0, samples.count - 1 - Int(seconds / Self.intervalSeconds))]
     }
 
-    /// The mean fsync latency of the last seconds or of the last two minutes, whichever is higher.
+    /// The mean fsync latency over the last sample interval or the last two minutes, whichever is higher.
     ///
-    /// A disk that has just become slow makes few calls, which the many fast ones before them would hide.
+    /// A disk that has just become slow completes few fsyncs, which the long window alone would hide.
     func fsyncSeconds(until now: Total) -> Double {
         [Self.intervalSeconds, 120].compactMap { now.mean(since: sample(secondsAgo: $0).fsyncs) }
             .max() ?? 0

@@ -1,6 +1,6 @@
 // MemberObserver.swift: collects this member's report from its status, metrics and files.
-// Belongs here: sampling, and filling in the report. Never here: asking peers (ReportExchange.swift), judging
-// (Status/Diagnosis). Files are read by `refresh` alone, never on the replica's loop.
+// Belongs here: sampling, and filling in the report. Never here: querying peers (ReportExchange.swift), diagnosis
+// (Status/Diagnosis). Only `refresh` rereads files, and never on the replica's loop.
 
 internal import Etcd
 internal import Machine
@@ -12,17 +12,17 @@ internal import Storage
 internal import Synchronization
 internal import Transport
 
-/// Knows this member's health; thread-safe.
+/// Tracks this member's health; thread-safe.
 final class MemberObserver: Sendable {
-    /// What the peer connections last said of themselves.
+    /// The latest state published by the peer network.
     struct PeerView {
         var members: [WireMember] = []
-        /// Each with the IP address from which that member connects.
+        /// Each link's report, with the IP address from which that peer connects.
         var links: [(report: LinkReport, address: String)] = []
         var leaderChanges: [LeaderChange] = []
     }
 
-    /// Whether something has failed since it last succeeded.
+    /// Tracks whether a recurring operation has failed since its last success.
     private struct Attempts {
         private var successes = 0.0
         private var failuresAtSuccess: UInt64 = 0
@@ -47,7 +47,7 @@ final class MemberObserver: Sendable {
         var snapshots: (count: Double, time: Int64) = (0, 0)
     }
 
-    /// How far the archive may lag behind its objective, as during a leader change, before that is a finding.
+    /// How far the archive may lag beyond its RPO, for example during a leader change, before the lag is reported.
     private static let archiveGraceSeconds: Int64 = 10
 
     private let configuration: Configuration
@@ -90,10 +90,10 @@ final class MemberObserver: Sendable {
         refresh()
     }
 
-    /// Reads the files that may have changed.
+    /// Refreshes the certificates, the half-open connections and the backup state.
     func refresh() {
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
-        // Repairing a file's permissions does not change its stamp.
+        // Always retry after an error, because fixing a file's permissions does not change its stamp.
         if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
             let (reports, fault) = (
                 configuration.certificateReports(), configuration.credentialFilesError()
@@ -125,7 +125,6 @@ final class MemberObserver: Sendable {
         }
     }
 
-    /// The report as of now.
     func report() -> MemberReport {
         var report = MemberReport(id: identity.memberID, clusterID: identity.clusterID)
         report.release = Product.version
@@ -214,7 +213,7 @@ final class MemberObserver: Sendable {
         report.archive = metrics.archive.progress
         guard let progress = report.archive else { return }
         let lag = Int64(clamping: progress.lagMilliseconds / 1000)
-        // A member without the backup flags has only the default objective of its own.
+        // Prefer the RPO reported with the archive: a member without the backup flags knows only the default.
         let rpo =
             progress.rpoMilliseconds > 0
             ? Int64(progress.rpoMilliseconds / 1000) : backup.rpo.components.seconds
@@ -222,7 +221,7 @@ final class MemberObserver: Sendable {
         report.set(.archiveLags, if: lag > rpo + Self.archiveGraceSeconds)
     }
 
-    /// What this member tells the others of the archive each second; nil unless it leads, or writes one.
+    /// The archive progress to send to peers each second; nil unless this member is the leader or the archive's writer.
     var archiveReport: MemberReport? {
         let progress = metrics.archive.progress ?? .empty
         guard status.leader == identity.memberID || progress.writer == identity.memberID else {
@@ -231,14 +230,15 @@ final class MemberObserver: Sendable {
         return MemberReport(id: identity.memberID, archive: progress)
     }
 
-    /// Takes what another member tells of it.
+    /// Records the archive progress that a peer reported.
     func note(_ progress: ArchiveProgress, of member: UInt64) {
         metrics.archive.monitor.withLock {
             $0.receive(progress, from: member, now: MonotonicClock.now)
         }
     }
 
-    /// A number that all members derive from a text, and from which nobody else can derive the text.
+    /// A hash of `text` keyed with the incarnation, so that all members agree on it but outsiders cannot guess the
+    /// text.
     private func digest(of text: String) -> UInt64 {
         let hash = SHA256()
         hash.update(Array("\(status.incarnation) \(text)".utf8))
@@ -247,7 +247,6 @@ final class MemberObserver: Sendable {
 }
 
 extension Histogram {
-    /// How many durations it has recorded, and their sum.
     var total: LoadHistory.Total {
         let now = snapshot()
         return LoadHistory.Total(count: Double(now.cumulative.last ?? 0), seconds: now.sum)

@@ -1,27 +1,25 @@
-// MemberReport.swift: what a member says about its own health, to its peers and to `martlet status`.
+// MemberReport.swift: the health report that a member sends to its peers and to `martlet status`.
 // Belongs here: fields and their numbers. Never here: judging them (Status/Diagnosis).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login.
 
 package import Etcd
 
-/// One member's state; a number that is not known is 0.
+/// One member's state; unknown numbers are 0.
 package struct MemberReport: FieldMessage {
-    /// Something that is true of a member or not.
-    ///
-    /// Names are used so that a newer release can add some.
+    /// A status flag of a member, encoded by name so that newer releases can add more.
     package enum Condition: String {
         case diskFull, corrupt, stalled, receivingSnapshot, hung, atConnectionLimit
         case backupFailing, uploadFailing, skipsFsync, compactsAutomatically, failsOverFast
-        /// It has the flags of the continuous backup, or lacks them although the leaders write one.
+        /// The member has the continuous backup flags, or lacks them although the cluster has an archive.
         case archives, lacksArchiveFlags
         case archiveLags
-        /// The report was pieced together from etcd's Status and metrics, and lacks the other conditions.
+        /// The report was built from etcd's Status and metrics, and lacks the other conditions.
         case partial
     }
 
     package var id: UInt64 = 0
     var clusterID: UInt64 = 0
-    /// A digest of the cluster's incarnation, which itself is a credential among members.
+    /// A digest of the cluster's incarnation, which is not exposed because members use it as a credential.
     var incarnationDigest: UInt64 = 0
     package var release = ""
     /// The member's clock, in milliseconds since 1970.
@@ -33,7 +31,7 @@ package struct MemberReport: FieldMessage {
     package var lastTerm: UInt64 = 0
     package var lastIndex: UInt64 = 0
     package var committed: UInt64 = 0
-    /// What was committed five to ten seconds ago: a member that lacks it is lagging, however high the load is.
+    /// The commit index five to ten seconds ago; a member that has not applied it is lagging, however high the load.
     package var earlierCommitted: UInt64 = 0
     package var applied: UInt64 = 0
     package var revision: Int64 = 0
@@ -55,7 +53,7 @@ package struct MemberReport: FieldMessage {
     var fileError = ""
     var leaderChanges: [LeaderChange] = []
     var backupIntervalSeconds: Int64 = 0
-    /// The newest scheduled backup, or snapshot that a client fetched.
+    /// The time of the newest scheduled backup, or of the newest snapshot that a client fetched.
     package var lastBackup: Int64 = 0
     package var desiredSize: Int64 = 0
     var heartbeatMilliseconds: Int64 = 0
@@ -63,7 +61,7 @@ package struct MemberReport: FieldMessage {
     /// The threshold of fast failover, if it was set.
     var failoverMilliseconds: Int64 = 0
     var requestsPerSecond: Int64 = 0
-    /// Those of the client that sends most, and a digest that is the same for that client on all members.
+    /// The request rate of the busiest client; `busiestClient` identifies it by a digest that all members share.
     package var busiestPerSecond: Int64 = 0
     var busiestClient: UInt64 = 0
     /// The message of an error that was logged in the last minute, without its fields.
@@ -73,7 +71,7 @@ package struct MemberReport: FieldMessage {
     var memoryShortages: [String] = []
     /// Nil if the cluster has no archive.
     package var archive: ArchiveProgress?
-    /// Which request of a peer it responds to; 0 in one that only tells of the archive.
+    /// The round of the request that this report responds to; 0 in an unsolicited report of archive progress.
     var round: UInt64 = 0
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
@@ -90,7 +88,7 @@ package struct MemberReport: FieldMessage {
 
     func link(to member: UInt64) -> LinkReport? { links.first { $0.member == member } }
 
-    /// Seconds from a moment, in seconds since 1970, to the time of this report.
+    /// The seconds from `timestamp`, in seconds since 1970, to the time of this report.
     package func age(of timestamp: Int64) -> Double { Double(time) / 1000 - Double(timestamp) }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
@@ -153,7 +151,7 @@ package struct LinkReport: FieldMessage {
     package var roundTripMicroseconds: Int64 = 0
     /// By how much the other member's clock is ahead; 0 if they differ by less than a second.
     var clockLeadMilliseconds: Int64 = 0
-    /// Whether it is connected, but the request for a report got no response in time.
+    /// Whether the other member is connected, but did not respond to the report request in time.
     var isUnresponsive = false
     /// How often the connection broke in the last five minutes.
     var disconnects: Int64 = 0
@@ -181,7 +179,6 @@ package struct LinkReport: FieldMessage {
     }
 }
 
-/// A certificate that a member uses.
 package struct CertificateReport: FieldMessage {
     /// "server", "peer", "peer-client", "client-ca" or "peer-ca".
     var use = ""
@@ -190,7 +187,7 @@ package struct CertificateReport: FieldMessage {
     var notBefore: Int64 = 0
     var notAfter: Int64 = 0
     var hosts: [String] = []
-    /// The advertised URLs for whose hosts it is not valid.
+    /// The advertised URLs whose hosts the certificate does not cover.
     var mismatchedURLs: [String] = []
 
     package static var empty: Self { Self() }

@@ -1,6 +1,6 @@
-// ReportExchange.swift: members ask each other for their reports, on the connections that they have anyway.
-// Belongs here: one round of requests, and what the connections tell of themselves. Never here: when a round begins
-// (ClusterReporter.swift). Only the progress of the archive is sent unless somebody looks at the status.
+// ReportExchange.swift: members request each other's reports over their existing log connections.
+// Belongs here: one round of requests, and the state of the links. Never here: when a round begins
+// (ClusterReporter.swift). Unless a client requests the status, only the archive's progress is sent.
 
 internal import Calls
 internal import Etcd
@@ -20,13 +20,13 @@ struct ReportExchange {
         var reports: [MemberReport]
     }
 
-    /// A busy peer responds within a batch; one that takes longer counts as unresponsive.
+    /// Even a busy peer responds after its current batch; a peer that takes longer counts as unresponsive.
     static let timeout = TimeAmount.milliseconds(500)
 
     /// Nil once the network has stopped, and in tests of the network alone.
     var observer: MemberObserver?
     var leaderChanges: LeaderChangeLog
-    /// By member.
+    /// Keyed by member ID.
     fileprivate var histories: [UInt64: LinkHistory] = [:]
     fileprivate var round: Round?
     fileprivate var roundCount: UInt64 = 0
@@ -36,7 +36,7 @@ struct ReportExchange {
         leaderChanges = LeaderChangeLog(of: member)
     }
 
-    /// A member has connected.
+    /// Records the IP address from which a member has connected.
     mutating func note(_ connection: PeerConnection) {
         let host = connection.address.dropLast(
             connection.address.reversed().prefix { $0 != ":" }.count + 1)
@@ -44,7 +44,7 @@ struct ReportExchange {
             from: host.filter { !"[]".contains($0) })
     }
 
-    /// A connection for Raft's messages has closed.
+    /// Records that a connection on the log channel has closed.
     mutating func closed(_ connection: PeerConnection) {
         let now = MonotonicClock.now.milliseconds
         leaderChanges.disconnected(connection.member, now: now)
@@ -67,12 +67,12 @@ struct ReportExchange {
 }
 
 extension PeerNetwork {
-    /// Takes what the replica reports, on the loop.
+    /// Records a replica event in the leader change log; called on the event loop.
     func handle(_ event: ReplicaEvent) {
         reports.leaderChanges.record(event, now: MonotonicClock.now.milliseconds)
     }
 
-    /// Tells the observer of the members and their connections.
+    /// Passes the current members and link states to the observer.
     func publishView() {
         let rows = directory.members.isEmpty ? directory.reachable : directory.members
         var view = MemberObserver.PeerView(leaderChanges: reports.leaderChanges.changes)
@@ -119,7 +119,7 @@ extension PeerNetwork {
         }
     }
 
-    /// Tells the other members how far the archive is, again and again; older releases ignore a report without a round.
+    /// Periodically sends the archive's progress to all peers; older releases ignore a report without a round.
     func reportArchive() -> RepeatedTask {
         let interval = TimeAmount.milliseconds(Int64(ArchiveMonitor.reportMilliseconds))
         return loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak self] _ in
@@ -130,7 +130,7 @@ extension PeerNetwork {
         }
     }
 
-    /// Responds to a peer's request, or takes its response.
+    /// Responds to a peer's report request, or records a report that the peer sent.
     func handleReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
         throws(WireError)
     {
