@@ -1,6 +1,6 @@
 // LatencyTrace.swift: recorded latencies and losses of a link, from a CSV file.
 // Belongs here: the columns, their units, and the replay. Never here: the syntax of CSV (Spreadsheet.swift).
-// Source: Documentation/Lab.md, "Recorded traces".
+// Source: Documentation/internals/Lab.md, "Recorded traces".
 
 /// A recording that repeats; each sample holds until the next.
 struct LatencyTrace: Sendable, Equatable {

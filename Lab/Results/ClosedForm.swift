@@ -1,6 +1,6 @@
 // ClosedForm.swift: an analytical model of leader failover, to validate trials against.
 // Belongs here: the model, and the settings to which it applies. Never here: trials.
-// Source: thesis §9.3 for split votes; the rest follows from the same model, which Documentation/Lab.md describes.
+// Source: thesis §9.3 for split votes; the rest follows from the same model, which Lab.md describes.
 
 /// The predicted distribution of the time to replace a failed leader.
 ///

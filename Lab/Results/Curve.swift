@@ -1,6 +1,6 @@
 // Curve.swift: failover time against false elections per hour, for each failure detector.
 // Belongs here: the points and their confidence intervals. Never here: text and plot (Summary.swift, Figure.swift).
-// Source: Documentation/Lab.md, "Compare failure detectors".
+// Source: Documentation/internals/Lab.md, "Compare failure detectors".
 
 /// A value with its 95% confidence interval.
 struct Estimate: Equatable {

@@ -1,5 +1,5 @@
 // LockClient.swift: clients that compete for a lock, and a check of mutual exclusion.
-// Belongs here: the example of Documentation/Simulation.md, written as an outside user would: it imports only
+// Belongs here: the example of Documentation/internals/Simulation.md, written as an outside user would: it imports only
 // `Simulation`. Never here: faults (lock.txt).
 
 import Simulation

@@ -1,6 +1,6 @@
 // main.swift: an example simulation with custom clients: a lease-based lock. `make harness` runs it.
 // Belongs here: adding the clients. Never here: their behavior (LockClient.swift), the faults (lock.txt).
-// Documentation/Simulation.md, "Quick start", begins with this.
+// Documentation/internals/Simulation.md, "Quick start", begins with this.
 
 import SimulationCommand
 

@@ -1,6 +1,6 @@
 // Benchmarks.swift: workloads that measure the simulator's speed.
 // Belongs here: the three workloads. Never here: timing and output (Run/BenchmarkReport.swift).
-// Source: the performance numbers in Documentation/Simulation.md.
+// Source: the performance numbers in Documentation/internals/Simulation.md.
 
 /// Benchmark workloads; the caller times them.
 public enum Benchmarks {

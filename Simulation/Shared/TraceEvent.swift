@@ -20,7 +20,7 @@ package enum TraceKind: UInt8 {
     case broken
 }
 
-/// One line of the trace; Documentation/Simulation.md explains `first` and `second` for each kind.
+/// One line of the trace; Documentation/internals/Simulation.md explains `first` and `second` for each kind.
 package struct TraceEvent {
     package let time: Moment
     package let kind: TraceKind

@@ -1,4 +1,4 @@
-// Views.swift: the tables that queries may read, as described in Documentation/Shell.md.
+// Views.swift: the tables that queries may read, as described in Documentation/operate/Shell.md.
 // Belongs here: their columns in terms of the stored tables. Never here: how they are read (ViewModule.swift).
 // Source: Storage/MVCC/Schema.swift; table `kine` as k8s-dqlite and kine have it, for queries that were written for it.
 

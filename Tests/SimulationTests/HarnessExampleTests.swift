@@ -1,4 +1,4 @@
-// HarnessExampleTests.swift: the worked example of Documentation/Simulation.md: a counter that clients raise.
+// HarnessExampleTests.swift: the worked example of Documentation/internals/Simulation.md: a counter that clients raise.
 // Belongs here: one workload, one checker, one planted bug, whose word ends a run, and a failing seed that is looked
 // into, as somebody else would write them.
 

@@ -1,6 +1,6 @@
 // InvariantTests.swift: logs that contradict each other are noticed before anything of it is committed.
 // Belongs here: rules over several logs, and what a disk excuses. Elsewhere: those that planted bugs break
-// (Documentation/Ledger.md).
+// (Simulation/Ledger.md).
 
 import Raft
 import Storage

@@ -1,6 +1,6 @@
 // FormatConverterTests.swift: raising and lowering the format of a store, between any other work.
 // Belongs here: FormatTable, FormatConverter, and the format in files. Never here: who may change it (ServerTests).
-// Source: Documentation/Format.md.
+// Source: Documentation/internals/Formats.md.
 
 import TestSupport
 import Testing

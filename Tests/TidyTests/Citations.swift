@@ -1,5 +1,5 @@
 // Citations.swift: what comments cite has to be there for whoever reads them: files of this
-// repository, and rules of etcd's behaviour (Documentation/Rules.md). Belongs here: finding names
+// repository, and rules of etcd's behaviour (Tests/Conformance/Coverage/Rules.md). Belongs here: finding names
 // and numbers in comments. Never here: which there are (SourceTree.swift, the tests).
 
 enum Citations {

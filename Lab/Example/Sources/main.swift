@@ -1,5 +1,5 @@
 // main.swift: an example of a failure detector in a package of its own.
-// Belongs here: your detector. Elsewhere: Documentation/Lab.md explains how to run it.
+// Belongs here: your detector. Elsewhere: Documentation/internals/Lab.md explains how to run it.
 
 import Lab
 import Raft

@@ -1,6 +1,6 @@
 // RecoverCommand.swift: turns a surviving member into a single-node cluster after permanent quorum loss.
 // Belongs here: the report, the confirmation, the order of steps. Never here: installing pages (Storage/Snapshot).
-// Source: Operations.md, "Quorum loss".
+// Source: Troubleshooting.md, "Quorum loss".
 // The new state is staged and installed as a snapshot from another member would be, so a
 // crash in between leaves the old state or the new one; the file `identity` is written last.
 

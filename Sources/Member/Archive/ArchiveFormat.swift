@@ -1,6 +1,6 @@
 // ArchiveFormat.swift: the contents of an archive's files.
 // Belongs here: the envelope and the messages. Never here: names (ArchiveNames.swift), replay.
-// Source: Documentation/Archive.md. This is a persistent format: any change but a new field needs a new version.
+// Source: Formats.md. This is a persistent format: any change but a new field needs a new version.
 
 package import Etcd
 internal import Storage

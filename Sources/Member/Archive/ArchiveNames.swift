@@ -1,6 +1,6 @@
 // ArchiveNames.swift: the names of an archive's folders and files, which encode metadata.
 // Belongs here: formatting and parsing names. Never here: contents (ArchiveFormat.swift).
-// Source: Documentation/Archive.md. A name parses only if it is exactly what Martlet would write, so no other file is
+// Source: Formats.md. A name parses only if it is exactly what Martlet would write, so no other file is
 // ever read or removed.
 
 internal import Etcd

@@ -1,6 +1,6 @@
 // ArchiveRetention.swift: which files of a timeline are too old to keep.
 // Belongs here: that decision, and the order of removal. Never here: when it runs (Archiver+Bases.swift).
-// Source: Documentation/Archive.md, "Retention". An archive's age is the time accumulated by its writers' monotonic
+// Source: Formats.md, "Retention". An archive's age is the time accumulated by its writers' monotonic
 // clocks, so a wrong wall clock cannot shorten the retention period unless the destination is full.
 // Invariant: a file is removed only if a later base is complete. If removal is interrupted at any point, every
 // remaining base still has its pages and its log.

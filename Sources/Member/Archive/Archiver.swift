@@ -1,7 +1,7 @@
 // Archiver.swift: continuous backup: decides what is written to the archive next.
 // Belongs here: its state, and when segments are due. Never here: chains (Archiver+Chains.swift), bases and retention
 // (Archiver+Bases.swift), threads, clocks and retries (Server/Backup, the simulator).
-// Source: Documentation/Archive.md. The archiver reads only committed state, and the replica never waits for it.
+// Source: Formats.md. The archiver reads only committed state, and the replica never waits for it.
 
 package import Etcd
 internal import Raft

@@ -1,6 +1,6 @@
 // ChainOrder.swift: which chains of an archive supersede which others.
 // Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Offline/Archive).
-// Source: Documentation/Archive.md, "The order of chains". Each base lists the chains that its writer saw and where
+// Source: Formats.md, "The order of chains". Each base lists the chains that its writer saw and where
 // they ended. A chain that has grown since then was written concurrently, regardless of wall-clock times.
 
 internal import Storage

@@ -1,6 +1,6 @@
 // DiskSpaceMonitor.swift: checks that the disk has space for the store's pending writes.
 // Belongs here: the calculation. Never here: refusing requests (Executor), the alarm (BackgroundWork).
-// Source: Operations.md, "Disk full": a full disk refuses writes cleanly, before anything is half written.
+// Source: Troubleshooting.md, "Disk full": a full disk refuses writes cleanly, before anything is half written.
 
 package import Storage
 

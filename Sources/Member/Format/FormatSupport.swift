@@ -1,6 +1,6 @@
 // FormatSupport.swift: whether all members accept a format, as far as the leader knows.
 // Belongs here: that decision. Never here: changing the format (Executor+Format.swift).
-// Source: Documentation/Format.md. Every Raft message states the newest format that its sender accepts.
+// Source: Documentation/internals/Formats.md. Every Raft message states the newest format that its sender accepts.
 
 internal import Etcd
 internal import Storage

@@ -1,7 +1,7 @@
 // ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
 // Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor),
 // the alarm (BackgroundWork). Other threads read the result from `SharedStatus`; a batch gets it at its start.
-// Source: Operations.md, "Disk full".
+// Source: Troubleshooting.md, "Disk full".
 
 internal import Raft
 internal import Storage

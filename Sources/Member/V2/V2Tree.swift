@@ -1,6 +1,6 @@
 // V2Tree.swift: executes API v2 writes on the leader's tip.
 // Belongs here: validation and writes. Never here: forms, headers (Server/HTTP), the log.
-// Source: etcd 3.5's responses; Documentation/V2.md. Nothing is written until all checks have passed.
+// Source: etcd 3.5's responses; Documentation/clients/V2.md. Nothing is written until all checks have passed.
 
 internal import Etcd
 package import Storage

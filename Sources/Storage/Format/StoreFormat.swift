@@ -1,6 +1,6 @@
 // StoreFormat.swift: the numbered formats of the replicated state.
 // Belongs here: the versions. Never here: how a store changes its format (FormatConverter.swift), or when (Member).
-// Source: Documentation/Format.md.
+// Source: Documentation/internals/Formats.md.
 
 /// A version of the stored format, which is the same on all members at a log index.
 public struct StoreFormat: Hashable, Comparable, Sendable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // ClockJump.swift: a jump of the wall clock that labels (timestamps) revisions, and the resulting uncertainty.
 // Belongs here: the record, its row in `meta`, error margins. Never here: detecting a jump (RevisionClock.swift).
-// Source: Documentation/Undo.md, "How times are recorded".
+// Source: Documentation/operate/Undo.md, "How times are recorded".
 
 /// Two clocks, or one clock before and after a step, disagreed; it is not known which was right.
 package struct ClockJump: Equatable, Sendable {

@@ -1,6 +1,6 @@
 // RevisionClock.swift: decides whether the wall clock can be trusted to label (timestamp) revisions.
 // Belongs here: cross-checking the wall clock. Never here: reading clocks, tables (RevisionTimes.swift).
-// Source: Documentation/Undo.md, "How times are recorded". The wall clock is checked against the process's monotonic
+// Source: Undo.md, "How times are recorded". The wall clock is checked against the process's monotonic
 // clock, the clocks of the other members, and the newest recorded time.
 
 /// The clocks of a member at one moment, in milliseconds.

@@ -1,6 +1,6 @@
 // RevisionTimes.swift: the table that maps revisions to the leader's wall clock.
 // Belongs here: recording, trimming and looking up times. Never here: clocks, or any decision that depends on a time.
-// Source: Documentation/Undo.md, "How times are recorded". A leader records nothing while its clock is in doubt, so
+// Source: Undo.md, "How times are recorded". A leader records nothing while its clock is in doubt, so
 // rows can have gaps: each stores its first and last revision, and revisions in a gap have no time.
 
 /// Consecutive revisions that were created in the same second.

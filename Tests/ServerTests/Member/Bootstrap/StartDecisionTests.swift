@@ -1,4 +1,5 @@
-// StartDecisionTests.swift: the decision of a start for every input, against its rule and the table in Startup.md.
+// StartDecisionTests.swift: the decision of a start for every input, against its rule and the table in
+// Troubleshooting.md.
 // Belongs here: the pure function. Never here: how files become its inputs (Conformance/test_start_refusals.py).
 
 import Foundation

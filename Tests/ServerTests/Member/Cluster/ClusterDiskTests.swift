@@ -1,7 +1,7 @@
 // ClusterDiskTests.swift: slow and full disks where there is no other member to spare, and a leader's that fails.
 // Belongs here: who leads and what is refused then. Never here: a full disk that the others make up for
 // (ClusterFaultTests.swift), one follower alone (ReplicaSpaceTests.swift).
-// Source: Operations.md, "Disk full" and "Disk errors".
+// Source: Troubleshooting.md, "Disk full" and "Disk errors".
 
 import Raft
 import Storage
