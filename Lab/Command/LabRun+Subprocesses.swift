@@ -60,7 +60,8 @@ extension LabRun {
         }
         func seconds(_ span: Span) -> String { Decimal.text(thousandths: span.microseconds / 1000) }
         let heartbeat = settings.heartbeatSpan
-        let normalWait = Span(microseconds: 20 * settings.requestInterval.microseconds + 4 * heartbeat.microseconds)
+        let normalWait = Span(
+            microseconds: 20 * settings.requestInterval.microseconds + 4 * heartbeat.microseconds)
         var result = [
             "python3", "Lab/Processes/trials.py",
             "--martlet", System.environmentVariable("MARTLET") ?? ".build/release/martlet",

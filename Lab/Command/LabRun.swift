@@ -112,10 +112,14 @@ struct LabRun {
         guard let text = System.contents(path), text != source else { return }
         let savedSeries = try ExperimentParser.parse(text, file: path).series
         for current in try ExperimentParser.parse(source, file: file).series {
-            guard savedSeries.contains(where: { $0.labels == current.labels && $0.settings != current.settings })
+            guard
+                savedSeries.contains(where: {
+                    $0.labels == current.labels && $0.settings != current.settings
+                })
             else { continue }
             throw LabError(
-                "\(folder) ran series \(current.name) with other settings than \(file): see \(path)")
+                "\(folder) ran series \(current.name) with other settings than \(file): see \(path)"
+            )
         }
     }
 
@@ -138,7 +142,8 @@ struct LabRun {
         System.progress("")
         guard !options.isSubprocess else { return }
         let tenths = Int((System.monotonicSeconds - began) * 10)
-        System.printLine("\(selectedSeries.count * seeds.count) trials in \(tenths / 10).\(tenths % 10) s")
+        System.printLine(
+            "\(selectedSeries.count * seeds.count) trials in \(tenths / 10).\(tenths % 10) s")
     }
 
     private mutating func run(_ seriesIndex: Int, _ progress: String) throws(LabError) {

@@ -126,7 +126,9 @@ package enum System {
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + (status & 0x7F)
     }
 
-    static func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+    static func environmentVariable(_ name: String) -> String? {
+        getenv(name).map { String(cString: $0) }
+    }
 
     /// Returns the Git commit of the checkout that contains this executable, or else `path`; `-` if unknown.
     static func commit(near path: String) -> String {

@@ -34,7 +34,8 @@ extension CoreWorld {
             for number in 0..<settings.clients {
                 let client = CoreClient(member: number % members.count, isWriter: isWriter)
                 clients.append(client)
-                let start = Int(faultRandom.next(below: UInt64(settings.requestInterval.microseconds)))
+                let start = Int(
+                    faultRandom.next(below: UInt64(settings.requestInterval.microseconds)))
                 events.add(at: now + start, .sendRequest(client: clients.count - 1))
             }
         }
@@ -201,13 +202,15 @@ extension CoreWorld {
         let began = clients[client].began
         record.clients.note(
             client: client, clients[client].isWriter ? .write : .read, began: began, ended: now)
-        events.add(at: max(now, began + settings.requestInterval.microseconds), .sendRequest(client: client))
+        events.add(
+            at: max(now, began + settings.requestInterval.microseconds),
+            .sendRequest(client: client))
     }
 
     /// Resends the pending requests of a member's clients, which may have been lost with the previous leader.
     mutating func resendRequests(at member: Int) {
-        for client in clients.indices where clients[client].member == member && clients[client].isWaiting
-        {
+        for client in clients.indices
+        where clients[client].member == member && clients[client].isWaiting {
             sendRequest(client)
         }
     }

@@ -24,7 +24,8 @@ extension CoreWorld {
 
     mutating func endStall(_ member: Int) {
         scheduleStall(member)
-        if settings.fault.kind == .stop, faultedMembers.contains(member), let began = record.fault?.time,
+        if settings.fault.kind == .stop, faultedMembers.contains(member),
+            let began = record.fault?.time,
             began <= now, now - began < settings.fault.duration?.microseconds ?? .max
         {
             return

@@ -11,7 +11,9 @@ extension CoreWorld {
     }
 
     /// Extra warm-up in which clients measure their baseline latency.
-    private var clientWarmUp: Int { settings.clients == 0 ? 0 : 20 * settings.requestInterval.microseconds }
+    private var clientWarmUp: Int {
+        settings.clients == 0 ? 0 : 20 * settings.requestInterval.microseconds
+    }
 
     /// Draws the earliest time of the fault; `after heartbeat` and `at heartbeat` then wait for the next heartbeat.
     mutating func faultTime() -> Int { warmUp + randomHeartbeatOffset() }
@@ -112,12 +114,15 @@ extension CoreWorld {
         switch settings.fault.kind {
         case .none, .replace, .hub: break
         case .kill, .power:
-            for member in faultedMembers { crash(member, closesConnections: settings.fault.kind == .kill) }
+            for member in faultedMembers {
+                crash(member, closesConnections: settings.fault.kind == .kill)
+            }
         case .stop: for member in faultedMembers { members[member].isPaused = true }
         case .cut: for member in faultedMembers { cut(member, out: true, into: true) }
         case .deaf: for member in faultedMembers { cut(member, out: false, into: true) }
         case .mute: for member in faultedMembers { cut(member, out: true, into: false) }
-        case .disk(let delay): for member in faultedMembers { diskDelays[member] = delay.microseconds }
+        case .disk(let delay):
+            for member in faultedMembers { diskDelays[member] = delay.microseconds }
         case .move:
             if let next = snapshot.others.first {
                 deliver(snapshot.leader, .transferLeadership(to: MemberID(UInt64(next) + 1)))

@@ -67,7 +67,8 @@ package struct CoreWorld {
         deliver(Int(faultRandom.next(below: UInt64(members.count))), .campaign)
         events.add(at: faultTime(), .fault(.begin))
         startClients()
-        while let time = events.nextTime, time <= endTime, !isOver, let event = events.removeFirst() {
+        while let time = events.nextTime, time <= endTime, !isOver, let event = events.removeFirst()
+        {
             now = time
             handle(event)
         }
@@ -85,7 +86,8 @@ package struct CoreWorld {
             schedule(member)
         case .message(let message):
             let member = Int(message.to.rawValue) - 1
-            guard reaches[Int(message.from.rawValue) - 1][member], acceptsEvent(member, event) else {
+            guard reaches[Int(message.from.rawValue) - 1][member], acceptsEvent(member, event)
+            else {
                 return
             }
             deliver(member, .received(message))

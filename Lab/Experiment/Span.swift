@@ -37,7 +37,9 @@ package struct Span: Hashable, Comparable, Sendable {
             throw LabError("\"\(text)\" needs a unit: us, ms, s, m or h")
         }
         let microseconds = (number * Double(scale)).rounded()
-        guard microseconds <= Self.microsecondsMax else { throw LabError("\"\(text)\" is more than a day") }
+        guard microseconds <= Self.microsecondsMax else {
+            throw LabError("\"\(text)\" is more than a day")
+        }
         self.init(microseconds: Int(microseconds))
     }
 

@@ -23,7 +23,8 @@ package struct ClosedForm: Sendable {
     package init?(_ settings: Settings) {
         let isLeaderDown = settings.fault.kind == .kill || settings.fault.kind == .power
         let hasDisconnectHint = settings.fault.kind == .kill && settings.preVote
-        guard isLeaderDown, !hasDisconnectHint, settings.fault.target == .leader, settings.fault.duration == nil,
+        guard isLeaderDown, !hasDisconnectHint, settings.fault.target == .leader,
+            settings.fault.duration == nil,
             !settings.logsDiffer, settings.detection == nil, settings.members > 2,
             settings.jitter > .zero, settings.detector == nil, settings.conditions == Conditions()
         else { return nil }
@@ -38,7 +39,8 @@ package struct ClosedForm: Sendable {
         let step = (timeoutMin + range) * 4 / Double(Self.steps)
         self.step = step
         let first = Self.firstTimeout(
-            followers, votes, latency: latency / range, timeoutMin: timeoutMin, range: range, step: step)
+            followers, votes, latency: latency / range, timeoutMin: timeoutMin, range: range,
+            step: step)
         let age = settings.fault.timing == .atHeartbeat ? 0 : Int(heartbeat / step)
         func sinceFault(_ shares: [Double]) -> [Double] {
             Self.shifted(Self.aged(shares, by: age), by: latency / step)
@@ -94,7 +96,11 @@ package struct ClosedForm: Sendable {
                     share *= Double(count - 1 - factor) / Double(factor + 1) * late
                 }
                 for _ in campaigning..<(count - 1) { share *= 1 - middle - late }
-                if campaigning >= count - votes { split[index] += share } else { won[index] += share }
+                if campaigning >= count - votes {
+                    split[index] += share
+                } else {
+                    won[index] += share
+                }
             }
         }
         return (won, split)

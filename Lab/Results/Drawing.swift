@@ -139,7 +139,10 @@ struct Panel {
         )
     }
 
-    func frame(_ drawing: inout Drawing, _ horizontalLabel: String, _ verticalLabel: String, hasVerticalTicks: Bool = true) {
+    func frame(
+        _ drawing: inout Drawing, _ horizontalLabel: String, _ verticalLabel: String,
+        hasVerticalTicks: Bool = true
+    ) {
         let bottom = top + height
         for step in horizontal.ticks {
             let x = left + horizontal.position(step) * (right - left)

@@ -33,7 +33,11 @@ package struct Figure {
     private mutating func draw() {
         drawing.title(experiment.name)
         for column in experiment.shownColumns {
-            if seriesWithTrials.count <= Self.curvesMax { drawCurves(column) } else { drawRows(column) }
+            if seriesWithTrials.count <= Self.curvesMax {
+                drawCurves(column)
+            } else {
+                drawRows(column)
+            }
         }
         for group in CurvePoint.groups(experiment, trials) {
             drawing.addCurves(group, colors: Self.colors)
@@ -46,7 +50,9 @@ package struct Figure {
     /// Times use a logarithmic axis if they span more than a factor of 3; shares and counts use a linear axis from
     /// zero.
     private func scale(_ column: Column) -> Scale? {
-        let values = seriesWithTrials.flatMap { trials[$0].compactMap { $0[column] } }.filter { $0 > 0 }
+        let values = seriesWithTrials.flatMap { trials[$0].compactMap { $0[column] } }.filter {
+            $0 > 0
+        }
         guard let minimum = values.min(), let maximum = values.max() else { return nil }
         let last = Double(maximum) / Self.unit(column)
         guard column.unit == .time else { return .linear(0...last * 1.05) }
@@ -138,7 +144,9 @@ package struct Figure {
     /// Plots responses per second around the fault, in separate panels for writes and reads.
     private mutating func drawTimeline() {
         for isWrite in [true, false] {
-            let rates = seriesWithTrials.map { seriesIndex in timelines[seriesIndex].map { rate($0, isWrite) } ?? [] }
+            let rates = seriesWithTrials.map { seriesIndex in
+                timelines[seriesIndex].map { rate($0, isWrite) } ?? []
+            }
             let maximum = rates.flatMap { $0.map { $0.1 } }.max() ?? 0
             let last = rates.flatMap { $0.map { $0.0 } }.max() ?? 1
             let first = rates.flatMap { $0.map { $0.0 } }.min() ?? 0

@@ -28,7 +28,8 @@ package struct Summary: Sendable {
         let unit = column.unit.suffix.isEmpty ? "" : " (\(column.unit.suffix.drop { $0 == " " }))"
         var rows = [["\(column)\(unit)", "trials", "none"] + Self.statistics.map(\.rawValue)]
         if column.unit == .time { rows[0].append("split") }
-        for (seriesIndex, series) in experiment.series.enumerated() where !trials[seriesIndex].isEmpty {
+        for (seriesIndex, series) in experiment.series.enumerated()
+        where !trials[seriesIndex].isEmpty {
             let sample = Sample(trials[seriesIndex], column)
             var row = [
                 series.name, String(sample.count), String(sample.count - sample.values.count),
@@ -52,10 +53,13 @@ package struct Summary: Sendable {
         }
         guard outcomes != [.moved] else { return }
         var rows = [["outcome"] + outcomes.map(\.rawValue)]
-        for (seriesIndex, series) in experiment.series.enumerated() where !trials[seriesIndex].isEmpty {
+        for (seriesIndex, series) in experiment.series.enumerated()
+        where !trials[seriesIndex].isEmpty {
             rows.append(
                 [series.name]
-                    + outcomes.map { kind in String(trials[seriesIndex].count { $0.outcome == kind }) })
+                    + outcomes.map { kind in
+                        String(trials[seriesIndex].count { $0.outcome == kind })
+                    })
         }
         text += Self.table(rows) + "\n"
     }
@@ -82,7 +86,8 @@ package struct Summary: Sendable {
         case .number(let number): expected = number
         case .series(let labels):
             // Do not compare a series with itself or with a series that did not run.
-            guard let other = experiment.counterpart(of: seriesIndex, with: labels), other != seriesIndex,
+            guard let other = experiment.counterpart(of: seriesIndex, with: labels),
+                other != seriesIndex,
                 !trials[other].isEmpty
             else { return nil }
             expected = expectation.measure(trials[other])
@@ -94,7 +99,8 @@ package struct Summary: Sendable {
             expected = value
         }
         let measured = expectation.measure(trials[seriesIndex])
-        let verdict = verdict(on: expectation, expectation.isMet(measured, by: expected), seriesIndex)
+        let verdict = verdict(
+            on: expectation, expectation.isMet(measured, by: expected), seriesIndex)
         let subject =
             switch expectation.subject {
             case .column(let column): column.rawValue

@@ -105,7 +105,9 @@ package struct CompactionChecker {
             return violation(operation, "succeeded, but \(done) was already compacted")
         case .range, .txn:
             guard operation.isLinearizable, let done = times.done(before: operation.invoked),
-                let old = Self.historicalReads(operation.request, response.body).first(where: { $0 < done }
+                let old = Self.historicalReads(operation.request, response.body).first(where: {
+                    $0 < done
+                }
                 )
             else { return nil }
             return violation(operation, "read revision \(old), but \(done) was already compacted")

@@ -128,7 +128,8 @@ package struct DurabilityChecker {
         if found.modRevision == last.revision {
             if last.isDelete { return "exists, but was deleted by \(writer)" }
             if let value = last.value, value != found.value {
-                return "is \(Describe.bytes(found.value)), but \(writer) put \(Describe.bytes(value))"
+                return
+                    "is \(Describe.bytes(found.value)), but \(writer) put \(Describe.bytes(value))"
             }
             return nil
         }

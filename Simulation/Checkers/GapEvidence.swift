@@ -49,7 +49,8 @@ struct GapEvidence {
         observedCounters = Array(repeating: [], count: keys.keys.count)
         for operation in history.operations {
             guard let completion = operation.completion else { continue }
-            read(operation.request, completion.response.body, revision: completion.response.revision)
+            read(
+                operation.request, completion.response.body, revision: completion.response.revision)
         }
         for watch in history.watches where trustsWatches {
             for attempt in watch.attempts {
@@ -159,7 +160,9 @@ struct GapEvidence {
     ///
     /// The version counts puts, so if known puts account for its whole increase, no unknown put occurred in the span.
     private mutating func inferSpans(_ key: Int) {
-        let creations = observedCounters[key].map { KeyCounters(create: $0.create, mod: $0.create, version: 1) }
+        let creations = observedCounters[key].map {
+            KeyCounters(create: $0.create, mod: $0.create, version: 1)
+        }
         let all = Set(observedCounters[key] + creations).sorted {
             ($0.create, $0.mod, $0.version) < ($1.create, $1.mod, $1.version)
         }

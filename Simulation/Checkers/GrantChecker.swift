@@ -75,7 +75,9 @@ package struct GrantChecker {
         if let began = grant.revokeBegan, began <= use.ended { return false }
         guard use.isLocal else { return grant.grantedAt.map { $0 < use.invoked } ?? false }
         // A lagging member may not have applied the grant, unless its response shows a later revision.
-        guard let grantedRevision = grant.grantedRevision, let shown = use.refusedRevision else { return false }
+        guard let grantedRevision = grant.grantedRevision, let shown = use.refusedRevision else {
+            return false
+        }
         return shown > grantedRevision
     }
 

@@ -21,11 +21,14 @@ package struct LeaseChecker {
             guard case .leaseRevoke(let id) = operation.request else { continue }
             if case .refused = operation.outcome { continue }
             revokeBegun[id] = min(revokeBegun[id] ?? .max, operation.invoked)
-            if let completion = operation.completion { goneBy[id] = min(goneBy[id] ?? .max, completion.at) }
+            if let completion = operation.completion {
+                goneBy[id] = min(goneBy[id] ?? .max, completion.at)
+            }
         }
         for (position, writer) in self.linearization.writers.enumerated() {
             guard case .expiry(let id, true) = writer else { continue }
-            goneBy[id] = min(goneBy[id] ?? .max, self.linearization.knowledge.firstSeen(Int64(position) + 2))
+            goneBy[id] = min(
+                goneBy[id] ?? .max, self.linearization.knowledge.firstSeen(Int64(position) + 2))
         }
     }
 
@@ -76,7 +79,8 @@ package struct LeaseChecker {
         switch (operation.request, body) {
         case (.leaseGrant(let requestedID, let seconds), .leaseGrant(let id, let ttl)):
             let matchesRequest =
-                (requestedID == 0 || id == requestedID) && ttl == max(seconds, Self.grantedSecondsMin)
+                (requestedID == 0 || id == requestedID)
+                && ttl == max(seconds, Self.grantedSecondsMin)
             return matchesRequest
                 ? [] : [violation(.leaseTime, operation, "got lease \(id) for \(ttl) s")]
         case (.leaseKeepAlive(let id), .leaseKeepAlive(let ttl)):
@@ -102,7 +106,9 @@ package struct LeaseChecker {
     private func checkGranted(
         _ lease: Int64, _ seconds: Int64, _ operation: Operation
     ) -> [Violation] {
-        guard let granted = leaseTimeline.timeToLive(of: lease), granted != seconds else { return [] }
+        guard let granted = leaseTimeline.timeToLive(of: lease), granted != seconds else {
+            return []
+        }
         return [
             violation(
                 .leaseTime, operation,
@@ -127,7 +133,8 @@ package struct LeaseChecker {
         return [
             violation(
                 .leaseLate, operation,
-                "reported \(seconds) s remaining at \(requestedAt), but the lease must expire by \(end)")
+                "reported \(seconds) s remaining at \(requestedAt), but the lease must expire by \(end)"
+            )
         ]
     }
 
@@ -160,7 +167,8 @@ package struct LeaseChecker {
     ) -> [Violation] {
         let mayBeGone = leases.contains { lease in
             !leaseTimeline.wasGranted(lease, before: operation.invoked)
-                || revokeBegun[lease] ?? .max <= time || leaseTimeline.mustLive(lease, by: time) <= time
+                || revokeBegun[lease] ?? .max <= time
+                || leaseTimeline.mustLive(lease, by: time) <= time
         }
         guard !mayBeGone, !leases.isEmpty else { return [] }
         return [

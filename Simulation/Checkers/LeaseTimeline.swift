@@ -72,7 +72,9 @@ package struct LeaseTimeline: Sendable {
 
     private mutating func addGrant(_ operation: Operation) {
         guard case .leaseGrant(let id, _) = operation.request else { return }
-        if let completion = operation.completion, case .leaseGrant(let id, let ttl) = completion.response.body {
+        if let completion = operation.completion,
+            case .leaseGrant(let id, let ttl) = completion.response.body
+        {
             lifetimes[id, default: []].append(
                 Lifetime(
                     grantInvoked: operation.invoked, grantReturned: completion.at,
@@ -91,11 +93,14 @@ package struct LeaseTimeline: Sendable {
         guard let completion = operation.completion, let grants = lifetimes[id],
             case .leaseKeepAlive(let ttl) = completion.response.body, ttl > 0
         else { return }
-        guard let position = grants.lastIndex(where: { $0.grantInvoked <= operation.invoked }) else {
+        guard let position = grants.lastIndex(where: { $0.grantInvoked <= operation.invoked })
+        else {
             return
         }
         // If the keepalive overlaps a regrant of the same ID, it is unknown which lifetime was renewed.
-        if position + 1 < grants.count, grants[position + 1].grantInvoked <= completion.at { return }
+        if position + 1 < grants.count, grants[position + 1].grantInvoked <= completion.at {
+            return
+        }
         if grants[position].grantReturned > operation.invoked, position > 0 { return }
         let must = earliestResponseTime(to: operation) + minimumLifetime(ttl)
         let may = completion.at + maximumLifetime(ttl)

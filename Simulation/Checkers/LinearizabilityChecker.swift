@@ -57,7 +57,8 @@ package struct LinearizabilityChecker {
             (true, false), (false, false), (true, true), (false, true),
         ] {
             var replay = RevisionReplay(
-                history: history, keys: keys, knowledge: knowledge, owners: owners, leaseTimeline: leaseTimeline,
+                history: history, keys: keys, knowledge: knowledge, owners: owners,
+                leaseTimeline: leaseTimeline,
                 trustsWatches: trustsWatches, allowsEarlyExpiry: allowsEarlyExpiry)
             if let reason = replay.run() {
                 // An abandoned search proves nothing, and the more lenient passes could blame the wrong component.

@@ -27,7 +27,8 @@ package struct RevisionKnowledge: Sendable {
             guard let completion = operation.completion else { continue }
             observations.append(
                 Observation(
-                    at: completion.at, revision: completion.response.revision, operation: operation.number))
+                    at: completion.at, revision: completion.response.revision,
+                    operation: operation.number))
         }
         for watch in history.watches {
             for attempt in watch.attempts {
@@ -40,7 +41,8 @@ package struct RevisionKnowledge: Sendable {
         observations.removeAll { $0.revision > limit || $0.revision < 1 }
         observations.sort { ($0.at, $0.revision) < ($1.at, $1.revision) }
         var runningMaximum: [Observation] = []
-        for observation in observations where observation.revision > runningMaximum.last?.revision ?? 0 {
+        for observation in observations
+        where observation.revision > runningMaximum.last?.revision ?? 0 {
             runningMaximum.append(observation)
         }
         self.runningMaximum = runningMaximum

@@ -138,7 +138,9 @@ extension RevisionReplay {
         footprint = Footprint(ranges)
         // For an unobserved revision, try expiries before arbitrary calls. Otherwise a missed expiry would show only at
         // the next read of its keys, after as many guesses as there are calls with unknown outcomes.
-        guard traces.isEmpty else { return (revokes + wanted + calls).map { .call($0) } + expiryCandidates }
+        guard traces.isEmpty else {
+            return (revokes + wanted + calls).map { .call($0) } + expiryCandidates
+        }
         return (revokes + wanted).map { .call($0) } + expiryCandidates + calls.map { .call($0) }
     }
 
@@ -167,8 +169,8 @@ extension RevisionReplay {
             leases = [lease]
         }
         var found: [Candidate] = []
-        for lease in leases where allowsEarlyExpiry || leaseTimeline.mustLive(lease, by: deadline) <= deadline
-        {
+        for lease in leases
+        where allowsEarlyExpiry || leaseTimeline.mustLive(lease, by: deadline) <= deadline {
             let all = store.keys(ofLease: lease)
             found.append(.expiry(lease: lease, keys: all))
             if allowsEarlyExpiry, !seen.isEmpty, seen.count < all.count {

@@ -66,7 +66,9 @@ struct RevisionReplay {
             leased += Footprint(leased: operation.request, keys: keys).ranges
         }
         let operations = history.operations
-        func revision(_ position: Int) -> Int64 { operations[position].completion?.response.revision ?? 0 }
+        func revision(_ position: Int) -> Int64 {
+            operations[position].completion?.response.revision ?? 0
+        }
         readers.sort { (revision($0), $0) < (revision($1), $1) }
         var starts: [Int] = []
         for (index, position) in readers.enumerated() {
@@ -88,7 +90,8 @@ struct RevisionReplay {
         while true {
             if let met = contradiction {
                 if met.revision > furthest?.revision ?? 0 { furthest = met }
-                guard let resumed = backjump(from: met.keys, isUnexplained: met.isUnexplained) else { break }
+                guard let resumed = backjump(from: met.keys, isUnexplained: met.isUnexplained)
+                else { break }
                 if trials > trialsMax {
                     return Violation(
                         .undecided,

@@ -222,7 +222,8 @@ package struct TreeChecker {
             guard case .answered(let index, let body) = call.outcome else { continue }
             let first = history.events.first?.index ?? 0
             let position = Int(index - first)
-            guard history.events.indices.contains(position), history.events[position].body == body else {
+            guard history.events.indices.contains(position), history.events[position].body == body
+            else {
                 return report(
                     "\(Self.text(call)) returned index \(index), but that change is missing")
             }

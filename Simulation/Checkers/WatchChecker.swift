@@ -47,7 +47,8 @@ package struct WatchChecker {
             self.watch = watch
             self.linearization = linearization
             self.compactions = compactions
-            comparison = WatchComparison(watch: watch, linearization: linearization, compactions: compactions)
+            comparison = WatchComparison(
+                watch: watch, linearization: linearization, compactions: compactions)
         }
 
         mutating func run() {

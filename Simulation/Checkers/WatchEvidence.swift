@@ -49,7 +49,9 @@ struct WatchEvidence {
         case .put(let item): observations[item.modRevision, default: [:]][key] = .item(item)
         case .delete(_, let revision): observations[revision, default: [:]][key] = .deleted
         }
-        if let item = event.previous { observations[item.modRevision, default: [:]][key] = .item(item) }
+        if let item = event.previous {
+            observations[item.modRevision, default: [:]][key] = .item(item)
+        }
     }
 
     /// The first and last revision that an attempt covers completely; nil if there is none.

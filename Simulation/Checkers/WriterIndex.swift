@@ -39,7 +39,9 @@ struct WriterIndex {
                 guard let key = keys.number(of: put.key) else { return }
                 if put.ignoreValue { hasIgnoreValuePut[key] = true }
                 let written = WrittenValue(key: key, value: put.value)
-                if case .answered = operation.outcome, positions[written] != nil { positions[written] = -1 }
+                if case .answered = operation.outcome, positions[written] != nil {
+                    positions[written] = -1
+                }
             }
             guard let completion = operation.completion else { continue }
             Self.forEachPut(operation.request, completion.response.body) { put in

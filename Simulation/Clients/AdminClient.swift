@@ -55,7 +55,9 @@ final class AdminClient: SimulatedClient {
     private func act() {
         if world.clientRandom.chance(percent: 4) { return disable() }
         let isFull = held.count >= Self.heldMax
-        if isFull || held.count > 2 && world.clientRandom.chance(percent: 50) { return revokePermission() }
+        if isFull || held.count > 2 && world.clientRandom.chance(percent: 50) {
+            return revokePermission()
+        }
         grantPermission()
     }
 

@@ -47,7 +47,8 @@ final class BackupClient: SimulatedClient {
             if status?.code == .ok { verify(backup, of: machine) }
             scheduleNext()
         }
-        call = world.clients.call(machine, .snapshot, SnapshotRequest(wantsSQLite: true).encoded()) {
+        call = world.clients.call(machine, .snapshot, SnapshotRequest(wantsSQLite: true).encoded())
+        {
             [self] bytes in
             do throws(WireError) {
                 backup.add(try DecodedSnapshotResponse(decoding: bytes).blob.array)
@@ -62,7 +63,9 @@ final class BackupClient: SimulatedClient {
 
     private func verify(_ backup: BackupChecksum, of machine: Int) {
         world.marks.reach(.backupTaken)
-        guard !backup.isComplete || !world.invariants.hadState(at: backup.databaseHash) else { return }
+        guard !backup.isComplete || !world.invariants.hadState(at: backup.databaseHash) else {
+            return
+        }
         let what = backup.isComplete ? "matches no state that the store ever had" : "is incomplete"
         world.fail("backup", "a backup of n\(machine), \(backup.pageCount) pages, \(what)")
     }

@@ -272,7 +272,8 @@ public final class ClientGroup {
         }
         let requestedAt = world.now
         keepAlive(machine, request.encoded, timeout: timeout) { [self] reply in
-            earliestResponseTimes[number] = earliestResponseTime(of: machine, requestedAt: requestedAt)
+            earliestResponseTimes[number] = earliestResponseTime(
+                of: machine, requestedAt: requestedAt)
             end(reply)
         }
     }
@@ -297,7 +298,8 @@ public final class ClientGroup {
     /// response may then have been delayed in transit, and a new leader counts the TTL from its election.
     private func earliestResponseTime(of machine: Int, requestedAt: Moment) -> UInt64? {
         let node = world.nodes[machine]
-        guard world.lastElectionTime < requestedAt, node.pausedUntil <= requestedAt, links.isUndisturbed(since: requestedAt),
+        guard world.lastElectionTime < requestedAt, node.pausedUntil <= requestedAt,
+            links.isUndisturbed(since: requestedAt),
             node.process?.replica.isLeading ?? false
         else { return nil }
         let isLate = world.setup.buggifyPoints.contains(.lateDelivery)

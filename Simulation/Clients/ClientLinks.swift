@@ -31,7 +31,8 @@ final class ClientLinks {
     init(world: World) {
         self.world = world
         isEnabled =
-            world.setup.memoryLimits != nil || world.setup.rules.contains { $0.keyword.affectsClients }
+            world.setup.memoryLimits != nil
+            || world.setup.rules.contains { $0.keyword.affectsClients }
     }
 
     var count: Int { states.count }

@@ -35,7 +35,8 @@ final class CompactClient: SimulatedClient {
         let version = random.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
         let request = FormatRequest.with { $0.version = version }
         let call = world.clients.call(
-            random.below(world.nodes.count), version == 0 ? .defragment : .format, request.encoded(),
+            random.below(world.nodes.count), version == 0 ? .defragment : .format,
+            request.encoded(),
             onMessage: { _ in }, onEnd: { _ in })
         world.schedule(after: .seconds(1)) { call.cancel() }
     }

@@ -71,7 +71,9 @@ final class LeaseClient: SimulatedClient {
     private func attach(_ id: Int64, _ ttl: Int64, left: Int) {
         let key = Array("\(prefix)\(left)".utf8)
         ask(.put(Put(key, Array("held".utf8), lease: id))) { client, outcome in
-            guard case .answered = outcome else { return client.schedule(.seconds(1)) { $0.grant() } }
+            guard case .answered = outcome else {
+                return client.schedule(.seconds(1)) { $0.grant() }
+            }
             guard left == 1 else { return client.attach(id, ttl, left: left - 1) }
             let renewals = client.world.clientRandom.within(0...client.workload["renewals"])
             client.renew(id, ttl, left: Int(renewals))

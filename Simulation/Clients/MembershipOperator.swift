@@ -61,9 +61,13 @@ final class MembershipOperator {
     private func bootstrap(from machine: Int, rounds: UInt64) {
         guard !isBootstrapped else { return }
         guard rounds > 0 else {
-            return world.schedule(after: random.within(0...UInt64.seconds(1))) { [self] in bootstrap() }
+            return world.schedule(after: random.within(0...UInt64.seconds(1))) { [self] in
+                bootstrap()
+            }
         }
-        var responses = initialMembers.map { (address: "n\($0)", response: ParticipantResponse?.none) }
+        var responses = initialMembers.map {
+            (address: "n\($0)", response: ParticipantResponse?.none)
+        }
         for (index, target) in initialMembers.enumerated() {
             world.probeParticipant(of: target, from: machine) { responses[index].response = $0 }
         }
@@ -100,7 +104,8 @@ final class MembershipOperator {
     /// Changes the replica count at random; machines then start, or leave one at a time.
     func scale() {
         guard isBootstrapped, !isScaling,
-            let number = world.faultRandom.pick((1...Self.machinesMax).filter { $0 != desiredCount })
+            let number = world.faultRandom.pick(
+                (1...Self.machinesMax).filter { $0 != desiredCount })
         else { return }
         isScaling = true
         world.plan.recordFault(.scaling, Array(0..<number), 0)
@@ -149,7 +154,8 @@ final class MembershipOperator {
         _ request: DeclareMembersRequest, from machine: Int,
         _ end: @escaping (DeclareMembersResponse?) -> Void
     ) {
-        guard let target = random.pick(world.nodes.filter { $0.process != nil }.map(\.machine)) else {
+        guard let target = random.pick(world.nodes.filter { $0.process != nil }.map(\.machine))
+        else {
             return end(nil)
         }
         world.requestChange(.declareMembers(request), at: target, from: machine) { response in
@@ -207,7 +213,9 @@ final class MembershipOperator {
     ///
     /// This must also hold among the machines that remain after a scale-down, because the rest may leave at any time.
     private func hasDurableQuorum(by raft: RaftNode, without lost: MemberID) -> Bool {
-        let voters = raft.membership.voters.map { (id: $0, machine: world.machine(of: $0.rawValue)) }
+        let voters = raft.membership.voters.map {
+            (id: $0, machine: world.machine(of: $0.rawValue))
+        }
         let others = voters.filter { voter in
             guard voter.id != lost, let machine = voter.machine else { return false }
             let durable = world.nodes[machine].process?.replica.node.durable
@@ -266,7 +274,8 @@ final class MembershipOperator {
             else { continue }
             world.fail(
                 "declared number",
-                "n\(machine) was removed although the desired cluster size was \(numbers) throughout")
+                "n\(machine) was removed although the desired cluster size was \(numbers) throughout"
+            )
         }
         known = (index, rows, number)
         recentCounts = isScaling ? [desiredCount] : []

@@ -95,7 +95,9 @@ final class Operators {
         if let learner = learners.first { return promote(learner.rawValue, on: leader.machine) }
         let grows = voters <= 3 || voters < 5 && world.faultRandom.chance(percent: 50)
         if grows, world.nodes.count < Self.machinesMax { return add(on: leader.machine) }
-        guard voters > 3, let victim = world.faultRandom.pick(raft.membership.voters) else { return }
+        guard voters > 3, let victim = world.faultRandom.pick(raft.membership.voters) else {
+            return
+        }
         remove(victim.rawValue, on: leader.machine)
     }
 

@@ -28,7 +28,8 @@ extension Response {
             let read = try DecodedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseGrant(id: read.id, ttl: read.ttl))
         case .leaseRevoke:
-            self.init(revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .leaseRevoke)
+            self.init(
+                revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .leaseRevoke)
         case .leaseKeepAlive:
             let read = try DecodedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseKeepAlive(ttl: read.ttl))

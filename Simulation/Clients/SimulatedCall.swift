@@ -158,7 +158,9 @@ final class SimulatedCall: ServiceCall {
     func reset() {
         guard let listener = client else { return }
         cancel()
-        world.clients.links.run(owner) { listener.onEnd(RPCStatus(.unavailable, "connection lost")) }
+        world.clients.links.run(owner) {
+            listener.onEnd(RPCStatus(.unavailable, "connection lost"))
+        }
     }
 
     /// Fails the call because the member's process has exited.
@@ -191,7 +193,8 @@ final class SimulatedCall: ServiceCall {
     func send(_ message: consuming [UInt8]) {
         if partBytesLeft != 0 {
             world.fail(
-                "whole message", "n\(machine) sent a response to \(method) in the middle of another")
+                "whole message", "n\(machine) sent a response to \(method) in the middle of another"
+            )
         }
         let bytes = message
         transmit(bytes, isPart: false)

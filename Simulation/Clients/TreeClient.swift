@@ -175,7 +175,8 @@ final class TreeClient: SimulatedClient {
             do throws(CallFailure) {
                 let v2Path = V2Path(.keys, path.utf8)
                 let refusal = try router.v2.begin(
-                    V2WatchFilter(v2Path, isRecursive: isRecursive), Self.need(v2Path), by: Self.client,
+                    V2WatchFilter(v2Path, isRecursive: isRecursive), Self.need(v2Path),
+                    by: Self.client,
                     from: from, isStream: false, begin: { _, watch in begun = (watch, router) },
                     send: { [self] body in
                         world.schedule(after: latency()) { end(body) }

@@ -57,12 +57,14 @@ final class UserClient: SimulatedClient {
         isBusy = true
         let requestedAt = world.now.microseconds
         let hasWrongPassword = random.chance(percent: 5)
-        let request = AuthenticateRequest(name: name, password: hasWrongPassword ? "guessed" : password)
+        let request = AuthenticateRequest(
+            name: name, password: hasWrongPassword ? "guessed" : password)
         world.clients.ask(machine, .authenticate, request.encoded(), timeout: .seconds(5)) {
             [self] reply in
             isBusy = false
             switch reply {
-            case .message where hasWrongPassword: recordSuspectLogin(requestedAt, hasWrongPassword: true)
+            case .message where hasWrongPassword:
+                recordSuspectLogin(requestedAt, hasWrongPassword: true)
             case .message(let bytes):
                 loginRequestedAt = requestedAt
                 storeToken(bytes)
@@ -75,7 +77,8 @@ final class UserClient: SimulatedClient {
     private func recordSuspectLogin(_ requestedAt: UInt64, hasWrongPassword: Bool) {
         world.clients.grants.suspectLogins.append(
             GrantHistory.SuspectLogin(
-                user: user, requestedAt: requestedAt, ended: world.now.microseconds, hasWrongPassword: hasWrongPassword))
+                user: user, requestedAt: requestedAt, ended: world.now.microseconds,
+                hasWrongPassword: hasWrongPassword))
     }
 
     /// Discards a token that a member rejected, so that the client logs in again.
@@ -258,7 +261,8 @@ final class UserClient: SimulatedClient {
         }
         var use = GrantHistory.Use(
             user: user, invoked: invoked, ended: world.now.microseconds, grant: grant, need: .read,
-            exceedsGrant: false, isLocal: true, revision: response.canceled ? nil : response.revision,
+            exceedsGrant: false, isLocal: true,
+            revision: response.canceled ? nil : response.revision,
             text: "watch")
         if reason.hasSuffix(EtcdError.permissionDenied.rawValue) {
             use.refusedRevision = response.revision

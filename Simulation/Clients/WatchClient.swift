@@ -184,7 +184,9 @@ final class WatchClient: SimulatedClient {
         for slot in watches.indices { watches[slot].hasProgressNotification = false }
     }
 
-    var awaitsProgressNotification: Bool { watches.contains { $0.wantsProgressNotifications && !$0.hasProgressNotification } }
+    var awaitsProgressNotification: Bool {
+        watches.contains { $0.wantsProgressNotifications && !$0.hasProgressNotification }
+    }
 
     // MARK: responses
 

@@ -134,7 +134,8 @@ final class SimulatedInode {
     private func hideCorruption(within range: Range<Int>) {
         guard !corruptRanges.isEmpty else { return }
         func isWritten(_ corruptRange: Range<Int>) -> Bool {
-            range.lowerBound <= corruptRange.lowerBound && corruptRange.upperBound <= range.upperBound
+            range.lowerBound <= corruptRange.lowerBound
+                && corruptRange.upperBound <= range.upperBound
         }
         overwrittenCorruptRanges += corruptRanges.filter(isWritten)
         corruptRanges.removeAll(where: isWritten)

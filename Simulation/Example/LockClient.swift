@@ -33,7 +33,8 @@ final class Lock {
         lock.clients = (100..<104).map { LockClient(world, number: $0, lock) }
         lock.clients.forEach(world.clients.add)
         world.checks.append { _, _ in
-            lock.acquisitions > 0 ? nil : Failure(rule: "lock", text: "no client ever acquired the lock")
+            lock.acquisitions > 0
+                ? nil : Failure(rule: "lock", text: "no client ever acquired the lock")
         }
     }
 
@@ -144,7 +145,8 @@ final class LockClient: SimulatedClient {
 
     private func release() {
         hasLock = false
-        ask(.leaseRevoke(id: lease)) { client, _ in client.schedule(.milliseconds(100)) { $0.begin() }
+        ask(.leaseRevoke(id: lease)) { client, _ in
+            client.schedule(.milliseconds(100)) { $0.begin() }
         }
     }
 }

@@ -74,7 +74,8 @@ extension FaultPlan {
         let records = world.invariants.records
         let acknowledged =
             records.indices.contains(node.machine) ? records[node.machine].acknowledged.index : 0
-        return node.process?.replica.node.durable.rawValue ?? acknowledged > Self.bootstrapEntriesMax
+        return node.process?.replica.node.durable.rawValue ?? acknowledged
+            > Self.bootstrapEntriesMax
     }
 
     /// Whether every active machine except `lost` has evidence that the cluster exists.

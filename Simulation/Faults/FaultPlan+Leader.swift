@@ -7,7 +7,8 @@ extension FaultPlan {
     /// Kills, pauses, isolates or powers off the leader, if the remaining members form a quorum.
     func failLeader(_ duration: UInt64) {
         guard let leader = world.clients.operators.leader, leader.isAwake(at: world.now),
-            !failedLeaders.contains(leader.machine), 2 * (failedLeaders.count + 1) < world.nodes.count
+            !failedLeaders.contains(leader.machine),
+            2 * (failedLeaders.count + 1) < world.nodes.count
         else { return }
         failedLeaders.append(leader.machine)
         // A member needs a moment to rejoin.

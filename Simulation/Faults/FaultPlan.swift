@@ -41,7 +41,9 @@ final class FaultPlan {
 
     func begin() {
         atlas = FaultAtlas(machines: world.faultRandom.reordered(Array(world.nodes.indices)))
-        for (position, rule) in world.setup.rules.enumerated() { schedule(rule, at: position, round: 1) }
+        for (position, rule) in world.setup.rules.enumerated() {
+            schedule(rule, at: position, round: 1)
+        }
     }
 
     func heal() {
@@ -130,7 +132,11 @@ final class FaultPlan {
         case .rot: rot()
         case .wipe: world.clients.operators.loseMachine()
         case .lostdisk:
-            if let membershipOperator = world.membershipOperator { membershipOperator.loseDisk() } else { loseDisk() }
+            if let membershipOperator = world.membershipOperator {
+                membershipOperator.loseDisk()
+            } else {
+                loseDisk()
+            }
         case .transfer: world.clients.moveLeader()
         case .churn: world.clients.changeMembers()
         case .concurrentChurn: world.clients.operators.changeMembersConcurrently()
@@ -156,7 +162,9 @@ final class FaultPlan {
         let number = count
         activeFaults.append((number, end))
         world.schedule(after: duration) { [self] in
-            guard let position = activeFaults.firstIndex(where: { $0.number == number }) else { return }
+            guard let position = activeFaults.firstIndex(where: { $0.number == number }) else {
+                return
+            }
             activeFaults.remove(at: position).end()
         }
     }
@@ -224,7 +232,8 @@ final class FaultPlan {
         cut(
             [link, (link.to, link.from)],
             world.faultRandom.within(UInt64.milliseconds(10)...UInt64.milliseconds(500)))
-        world.schedule(after: .milliseconds(500) + world.faultRandom.within(0...UInt64.seconds(1))) {
+        world.schedule(after: .milliseconds(500) + world.faultRandom.within(0...UInt64.seconds(1)))
+        {
             [self] in flap(link, until: end)
         }
     }

@@ -44,7 +44,9 @@ struct RandomDetector: FailureDetector {
     }
 
     private mutating func draw(around ticks: Int) -> Int {
-        guard random.next(below: 50) == 0 else { return Int(random.next(below: UInt64(2 * ticks + 1))) }
+        guard random.next(below: 50) == 0 else {
+            return Int(random.next(below: UInt64(2 * ticks + 1)))
+        }
         return [.min, -1, 0, 1, .max][Int(random.next(below: 5))]
     }
 }

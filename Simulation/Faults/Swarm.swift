@@ -18,7 +18,8 @@ enum Swarm {
         setup.turnMicroseconds = random.within(1...500)
         setup.compactionBatch = random.chance(percent: 50) ? 1000 : Int(random.within(1...50))
         setup.progressMilliseconds = random.within(200...2000)
-        setup.checkpointPollMicroseconds = random.within(UInt64.milliseconds(100)...UInt64.seconds(1))
+        setup.checkpointPollMicroseconds = random.within(
+            UInt64.milliseconds(100)...UInt64.seconds(1))
         setup.pollsPerCheckpoint = Int(random.within(1...20))
         setup.checkpointOverlayBytes = Int(random.within(64 << 10...1 << 20))
         setup.checkpointPagesPerStep = random.within(0...64)
@@ -27,7 +28,9 @@ enum Swarm {
         setup.clockDriftPerMillion = random.within(scenario.drift)
         setup.network.delayMicroseconds = random.within(scenario.delay)
         if random.chance(percent: 60) { setup.network.losses = random.within(scenario.loss) }
-        if random.chance(percent: 60) { setup.network.duplicates = random.within(scenario.duplicate) }
+        if random.chance(percent: 60) {
+            setup.network.duplicates = random.within(scenario.duplicate)
+        }
         if random.chance(percent: 40) { setup.network.resets = random.within(scenario.reset) }
         setup.network.capacity = random.chance(percent: 50) ? 200 : Int(random.within(2...20))
         setup.disk.syncMicroseconds = random.within(scenario.sync)
@@ -44,10 +47,16 @@ enum Swarm {
         setup.network.reorders = extraRandom.within(scenario.reorder)
         setup.buggifyPerMillion = extraRandom.within(scenario.buggify)
         if setup.buggifyPerMillion > 0 {
-            setup.buggifyPoints = BuggifyPoint.allCases.filter { _ in extraRandom.chance(percent: 50) }
+            setup.buggifyPoints = BuggifyPoint.allCases.filter { _ in
+                extraRandom.chance(percent: 50)
+            }
         }
-        if extraRandom.chance(percent: 50) { setup.fragmentBytesMax = Int(extraRandom.within(100...5000)) }
-        if extraRandom.chance(percent: 50) { setup.bufferWeight = Int(extraRandom.within(10...5000)) }
+        if extraRandom.chance(percent: 50) {
+            setup.fragmentBytesMax = Int(extraRandom.within(100...5000))
+        }
+        if extraRandom.chance(percent: 50) {
+            setup.bufferWeight = Int(extraRandom.within(10...5000))
+        }
         if extraRandom.chance(percent: 50) {
             setup.leaseCheckpointTTLMin = Int64(extraRandom.within(0...3))
             setup.leaseCheckpointMilliseconds = extraRandom.within(100...3000)
@@ -132,7 +141,9 @@ enum Swarm {
     private static func drawLoops(_ setup: inout WorldSetup) {
         setup.watchLimits = watchLimits(setup.seed)
         var lagRandom = RandomStream(seed: setup.seed, .swarm, number: 4)
-        if lagRandom.chance(percent: 50) { setup.eventWeight = Int(lagRandom.within(1000...1_000_000)) }
+        if lagRandom.chance(percent: 50) {
+            setup.eventWeight = Int(lagRandom.within(1000...1_000_000))
+        }
         // Lower the limit, because simulated lists are too small to reach the production value.
         var bufferRandom = RandomStream(seed: setup.seed, .swarm, number: 8)
         if bufferRandom.chance(percent: 50) {

@@ -48,7 +48,8 @@ struct HistoryGenerator {
 
     /// The lease checker's assumptions: no clock drift, one leader, and expiry at most two seconds late.
     var terms: LeaseTerms {
-        LeaseTerms(lateMax: 2_000_000, leaderPeriods: [LeaseTerms.LeaderPeriod(from: 0, until: .max)])
+        LeaseTerms(
+            lateMax: 2_000_000, leaderPeriods: [LeaseTerms.LeaderPeriod(from: 0, until: .max)])
     }
 
     var contents: [FinalContent] {
@@ -60,7 +61,9 @@ struct HistoryGenerator {
 
     mutating func run() {
         pendingCalls = Array(repeating: nil, count: options.clients)
-        while history.operations.count < options.operations || pendingCalls.contains(where: { $0 != nil }) {
+        while history.operations.count < options.operations
+            || pendingCalls.contains(where: { $0 != nil })
+        {
             now += 1 + draw(options.hasLeases ? 20_000 : 40)
             expireLeases()
             let client = Int(draw(UInt64(options.clients)))
@@ -89,7 +92,8 @@ struct HistoryGenerator {
                 client: client, number: number, member: 1 + draw(3), invoked: now,
                 request: chosen))
         pendingCalls[client] = PendingCall(
-            position: number, appliesAt: now + draw(60), end: now + 60 + draw(60), isUnknown: isUnknown,
+            position: number, appliesAt: now + draw(60), end: now + 60 + draw(60),
+            isUnknown: isUnknown,
             isApplied: !isUnknown || draw(2) == 0)
     }
 

@@ -107,7 +107,8 @@ extension ServerTrial {
         let began = world.now
         probes += 1
         world.clients.run(
-            ClientGroup.prober, machines[probes % machines.count], .put(Put(Array("probe".utf8), [])),
+            ClientGroup.prober, machines[probes % machines.count],
+            .put(Put(Array("probe".utf8), [])),
             timeout: Self.timeout
         ) { [self] outcome in
             guard case .answered = outcome, !hasProbeSucceeded else { return }

@@ -55,7 +55,9 @@ extension ServerTrial {
         reportRoundTrip(follower, of: leader, time, after: (time ?? base) * 3 / 2)
     }
 
-    private func reportRoundTrip(_ machine: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64) {
+    private func reportRoundTrip(
+        _ machine: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64
+    ) {
         world.schedule(after: delay) { [self] in
             guard world.nodes[machine].isAwake(at: world.now),
                 let process = world.nodes[machine].process

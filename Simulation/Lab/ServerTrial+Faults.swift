@@ -82,7 +82,9 @@ extension ServerTrial {
         for node in victims {
             for other in world.nodes where other !== node {
                 if out { world.network.block(from: node.machine, to: other.machine, resets: false) }
-                if into { world.network.block(from: other.machine, to: node.machine, resets: false) }
+                if into {
+                    world.network.block(from: other.machine, to: node.machine, resets: false)
+                }
             }
         }
     }

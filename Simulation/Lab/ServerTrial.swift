@@ -85,9 +85,12 @@ package final class ServerTrial {
         for from in world.nodes.indices {
             for to in world.nodes.indices where from != to {
                 let latency = world.faultRandom.within(
-                    UInt64(settings.latency.minimum.microseconds)...UInt64(settings.latency.maximum.microseconds)
+                    UInt64(
+                        settings.latency.minimum.microseconds)...UInt64(
+                            settings.latency.maximum.microseconds)
                 )
-                world.network.delays[Network.pathIndex(from, to)] = latency - min(latency, Network.latencyMin)
+                world.network.delays[Network.pathIndex(from, to)] =
+                    latency - min(latency, Network.latencyMin)
             }
         }
         world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in hasLeader }

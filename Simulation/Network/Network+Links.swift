@@ -104,7 +104,8 @@ extension Network {
         }
     }
 
-    private func completeHandshake(_ link: Link, _ dialer: MemberProcess, _ acceptor: MemberProcess) {
+    private func completeHandshake(_ link: Link, _ dialer: MemberProcess, _ acceptor: MemberProcess)
+    {
         let hello = PeerHello(
             identity: PeerIdentity(
                 clusterID: dialer.node.identity.clusterID,
@@ -168,7 +169,9 @@ extension Network {
     /// If the link is blocked, the idle timeout closes them instead.
     func reset(_ member: UInt64, by process: MemberProcess) {
         let localMachine = process.node.machine
-        guard let other = world.machine(of: member), isOpen(from: localMachine, to: other) else { return }
+        guard let other = world.machine(of: member), isOpen(from: localMachine, to: other) else {
+            return
+        }
         let moment = world.now.after(microseconds: latency(from: localMachine, to: other))
         for link in links where link.isUp && touches(link, localMachine, other) {
             let epoch = link.epoch
@@ -196,7 +199,9 @@ extension Network {
             }
             guard link.isUp else { continue }
             let other = link.dialer == machine ? link.acceptor : link.dialer
-            let delay = closesConnections ? latency(from: machine, to: other) : settings.idleTimeoutMicroseconds
+            let delay =
+                closesConnections
+                ? latency(from: machine, to: other) : settings.idleTimeoutMicroseconds
             let epoch = link.epoch
             if link.dialer == machine || closesConnections {
                 // Do not redial for the exited process; its successor dials on startup.

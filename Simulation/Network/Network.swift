@@ -85,7 +85,9 @@ final class Network {
             return world.faults.count(.pathFull)
         }
         let pathIndex = Self.pathIndex(from, to)
-        if !filters[pathIndex].isEmpty, filters[pathIndex].contains(where: { $0.matches(message.body) }) {
+        if !filters[pathIndex].isEmpty,
+            filters[pathIndex].contains(where: { $0.matches(message.body) })
+        {
             traceUnsent(message, .filtered, from, to, "dropped by a message filter")
             return world.faults.count(.messageLost)
         }
@@ -133,7 +135,9 @@ final class Network {
 
     /// Delivers a non-member's request, or the response to it, outside any link; it may be lost.
     func transmit(from: Int, to: Int, _ arrive: @escaping () -> Void) {
-        guard isOpen(from: from, to: to), !random.chance(perMillion: settings.losses) else { return }
+        guard isOpen(from: from, to: to), !random.chance(perMillion: settings.losses) else {
+            return
+        }
         world.schedule(after: latency(from: from, to: to), arrive)
     }
 
@@ -173,7 +177,8 @@ final class Network {
             let late = random.within(0...4 * settings.delayMicroseconds)
             return world.now.after(microseconds: latency + late)
         }
-        let earliest = (isOutbound ? link.arrivals.outbound : link.arrivals.inbound).after(microseconds: 1)
+        let earliest = (isOutbound ? link.arrivals.outbound : link.arrivals.inbound).after(
+            microseconds: 1)
         let arrival = max(earliest, world.now.after(microseconds: latency))
         if isOutbound { link.arrivals.outbound = arrival } else { link.arrivals.inbound = arrival }
         return arrival
@@ -187,13 +192,18 @@ final class Network {
         let isHolding = isOutbound ? !link.heldOutbound.isEmpty : !link.heldInbound.isEmpty
         if isHolding || !isOpen(from: from, to: to) {
             traceOutcome(of: packet, .heldBack, from, to)
-            if isOutbound { link.heldOutbound.append(packet) } else { link.heldInbound.append(packet) }
+            if isOutbound {
+                link.heldOutbound.append(packet)
+            } else {
+                link.heldInbound.append(packet)
+            }
             return
         }
         let world = world
         let node = world.nodes[to]
         guard !world.isPaused(node) else {
-            return node.parked.append { [self] in deliver(packet, from: from, to: node, link, epoch) }
+            return node.parked.append { [self] in deliver(packet, from: from, to: node, link, epoch)
+            }
         }
         deliver(packet, from: from, to: node, link, epoch)
     }

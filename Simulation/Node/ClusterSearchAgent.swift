@@ -51,7 +51,8 @@ final class ClusterSearchAgent {
         }
         world.schedule(after: Self.probeTimeoutMicroseconds) { [self] in
             guard isAlive else { return }
-            let survey = search.evaluate(at: found.map { (address: "n\($0.address)", response: $0.response) })
+            let survey = search.evaluate(
+                at: found.map { (address: "n\($0.address)", response: $0.response) })
             join(survey.running.map { found[$0] }[...])
         }
     }
@@ -127,7 +128,8 @@ extension World {
                 processNonce: number, in: directory)
             if let search {
                 node.searchCount += 1
-                let searchAgent = ClusterSearchAgent(world: self, node: node, search: search, random: random)
+                let searchAgent = ClusterSearchAgent(
+                    world: self, node: node, search: search, random: random)
                 node.searchAgent = searchAgent
                 searchAgent.schedule(after: 1)
                 return false
@@ -158,7 +160,9 @@ extension World {
     // MARK: requests to peer URLs
 
     /// Sends a discovery probe to a machine; `completion` is not called if no response arrives.
-    func probeParticipant(of machine: Int, from sender: Int, _ completion: @escaping (ParticipantResponse) -> Void) {
+    func probeParticipant(
+        of machine: Int, from sender: Int, _ completion: @escaping (ParticipantResponse) -> Void
+    ) {
         network.transmit(from: sender, to: machine) { [self] in
             let node = nodes[machine]
             guard node.isRunning(at: now) else { return }
@@ -182,7 +186,9 @@ extension World {
         }
         schedule(after: .seconds(5)) { finish(.refused("no answer in time")) }
         network.transmit(from: sender, to: machine) { [self] in
-            guard nodes[machine].isAwake(at: now), let process = nodes[machine].process else { return }
+            guard nodes[machine].isAwake(at: now), let process = nodes[machine].process else {
+                return
+            }
             // Unowned to avoid a retain cycle: the world holds the process, which holds this closure.
             process.submit(change) { [unowned self] outcome in
                 network.transmit(from: machine, to: sender) { finish(outcome) }

@@ -88,11 +88,13 @@ final class EtcdClusterData {
             world.fail("takeover", "the cluster was bootstrapped \(text)")
         }
         guard etcdData.origin == .common, pages.etcdData.origin == .common else {
-            return fail("on data of \"\(pages.etcdData.origin)\" by a member with \"\(etcdData.origin)\"")
+            return fail(
+                "on data of \"\(pages.etcdData.origin)\" by a member with \"\(etcdData.origin)\"")
         }
         guard pages.etcdData.outline.last >= committed else {
             return fail(
-                "on entries through \(pages.etcdData.outline.last), but \(committed) were committed")
+                "on entries through \(pages.etcdData.outline.last), but \(committed) were committed"
+            )
         }
         guard bootstrapDigest ?? digest == digest else { return fail("twice, on different pages") }
         bootstrapDigest = digest
@@ -154,7 +156,9 @@ private struct EtcdDataGenerator {
             }
         }
         // A removed member receives no entries after its removal.
-        for (index, member) in removals { lastIndexes[member] = min(lastIndexes[member] ?? 0, index) }
+        for (index, member) in removals {
+            lastIndexes[member] = min(lastIndexes[member] ?? 0, index)
+        }
     }
 
     /// The voters for the entry at `end`; a removal takes effect at the following entry.

@@ -66,10 +66,12 @@ final class MemberLoop: LoopEnvironment {
             limits.electionTimeoutMilliseconds = process.settings.electionTimeoutMilliseconds
         }
         let context = LoopContext(
-            identity: dependencies.identity, limits: limits, status: dependencies.status, store: store,
+            identity: dependencies.identity, limits: limits, status: dependencies.status,
+            store: store,
             environment: self, loop: Int32(index), pages: dependencies.pages, memory: memory)
         let hub = WatchHub(
-            identity: dependencies.identity, status: dependencies.status, store: store, environment: self,
+            identity: dependencies.identity, status: dependencies.status, store: store,
+            environment: self,
             loop: Int32(index), fragmentBytesMax: world.setup.fragmentBytesMax,
             progressMilliseconds: world.setup.progressMilliseconds, memory: memory)
         hub.limits = world.setup.watchLimits

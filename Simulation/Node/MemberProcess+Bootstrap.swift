@@ -27,7 +27,8 @@ extension MemberProcess {
     }
 
     private func bootstrapVerdict(of initialMember: MemberRow) -> BootstrapVerdict {
-        guard let url = initialMember.peerURLs.first, let machine = SimulatedNode.machine(ofURL: url),
+        guard let url = initialMember.peerURLs.first,
+            let machine = SimulatedNode.machine(ofURL: url),
             world.network.isOpen(from: node.machine, to: machine),
             world.network.isOpen(from: machine, to: node.machine),
             world.nodes[machine].isAwake(at: world.now), let other = world.nodes[machine].process,
@@ -45,7 +46,9 @@ extension MemberProcess {
     func respond(to request: BootstrapRequest) -> BootstrapResponse? {
         do throws(WireError) {
             let decoded = try BootstrapRequest(decoding: request.encoded())
-            guard let respond = directory.respond(to: decoded, by: node.identity) else { return nil }
+            guard let respond = directory.respond(to: decoded, by: node.identity) else {
+                return nil
+            }
             return try BootstrapResponse(decoding: respond.encoded())
         } catch {
             world.fail("codec", "a bootstrap message cannot be decoded: \(error)")

@@ -46,7 +46,8 @@ extension MemberProcess {
             let result = try store.pages.scrub(from: 1, count: count)
             checkpoints.repair(result.corruptPages)
             // Pages that a checkpoint is about to write cannot be verified until it completes.
-            return result.corruptPages.isEmpty && result.postponedPages == 0 && replica.corruption == nil
+            return result.corruptPages.isEmpty && result.postponedPages == 0
+                && replica.corruption == nil
         } catch {
             return false
         }

@@ -165,7 +165,8 @@ extension MemberProcess {
     ///
     /// - Parameter corruption: the parts of the local database that cannot be trusted.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
+    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0)
+        -> Bool
     {
         guard fetchPlan.begin(now: tick) else { return false }
         // If the source is down, this counts as a failed attempt.

@@ -104,7 +104,8 @@ final class MemberProcess: MemberHost {
                 StoredIdentity(
                     node.identity, initialMembers: node.initialMembers, peers: node.peers))
         }
-        var random = RandomStream(seed: setup.seed, .node, number: UInt64(node.machine * 1000 + number))
+        var random = RandomStream(
+            seed: setup.seed, .node, number: UInt64(node.machine * 1000 + number))
         let seed = random.next()
         let budget = setup.memoryBudget(at: node.machine)
         clientMemory = ClientMemory(capacity: budget.clientBytes)

@@ -40,7 +40,8 @@ extension MigrationAgent {
             var header = StateHeader()
             try builder.write { (connection) throws(StorageError) in
                 try Schema.create(on: connection)
-                try NewCluster(members: etcdData.rows, identity: node.identity).write(on: connection)
+                try NewCluster(members: etcdData.rows, identity: node.identity).write(
+                    on: connection)
                 let removed = RemovedMemberTable(connection: connection)
                 for (index, member) in etcdCluster.removals where index <= etcdData.outline.last {
                     try removed.add(member)

@@ -87,7 +87,9 @@ final class MigrationAgent {
     }
 
     private func turn() {
-        if !world.plan.isOver, random.within(0...999) < Self.crashesPerThousandTurns { return crash() }
+        if !world.plan.isOver, random.within(0...999) < Self.crashesPerThousandTurns {
+            return crash()
+        }
         work()
         guard let vote else { return }
         guard !vote.isComplete else { return begin(vote.state) }

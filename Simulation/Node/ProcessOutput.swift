@@ -93,7 +93,8 @@ final class ProcessOutput: ReplicaOutput {
         world.marks.note(event)
         checkDisk(of: process.node, after: event)
         switch event {
-        case .corrupt, .repaired, .logCorrupt, .transferringLeadership, .requestFailed, .diskFull, .compacted:
+        case .corrupt, .repaired, .logCorrupt, .transferringLeadership, .requestFailed, .diskFull,
+            .compacted:
             world.note(.reported, process.node.machine, 0, 0, "\(event)")
         case .otherIncarnation:
             world.fail(
@@ -116,7 +117,8 @@ final class ProcessOutput: ReplicaOutput {
             world.shortage.ofSpace = world.shortage.ofSpace ?? world.now.microseconds
         case .readable: process.allow(.readable)
         case .membersChanged(let rows, let removed):
-            world.note(.reported, process.node.machine, 0, 0, "members: \(Self.describe(for: rows))")
+            world.note(
+                .reported, process.node.machine, 0, 0, "members: \(Self.describe(for: rows))")
             process.directory.set(rows, removed: removed)
             world.membershipOperator?.check(at: rows, by: process)
             guard let row = rows.first(where: { $0.id == process.node.identity.memberID }) else {
@@ -135,7 +137,8 @@ final class ProcessOutput: ReplicaOutput {
         case .removed: process.ending = .removed
         case .stopped(let error): process.ending = .failed("\(error)")
         case .repaired(restarts: true): process.ending = .reinstall
-        case .leaderChanged, .transferringLeadership, .requestFailed, .compacted, .corrupt, .repaired,
+        case .leaderChanged, .transferringLeadership, .requestFailed, .compacted, .corrupt,
+            .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
             .format, .batchRepeated, .batchExceedsBudget:
             break

@@ -60,13 +60,16 @@ extension RunChange {
     /// Throws if the change names a fault or workload that the scenario lacks.
     public func check(_ scenario: Scenario) throws(RunChangeError) {
         for choice in faults ?? [] {
-            guard !scenario.rules.contains(where: { $0.keyword == choice.keyword }) else { continue }
+            guard !scenario.rules.contains(where: { $0.keyword == choice.keyword }) else {
+                continue
+            }
             throw RunChangeError(
                 description: "scenario \(scenario.name) has no fault `\(choice.keyword.rawValue)`")
         }
         for position in workloads ?? [] where !scenario.workloads.indices.contains(position) {
             throw RunChangeError(
-                description: "scenario \(scenario.name) has no workload \(position): the first is 0")
+                description: "scenario \(scenario.name) has no workload \(position): the first is 0"
+            )
         }
     }
 

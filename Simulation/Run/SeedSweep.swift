@@ -53,7 +53,9 @@ struct SeedSweep {
             if options.showsCounters { System.printLine(totals.counters) }
         }
         if let seed = options.seed {
-            for scenarioIndex in scenarios.indices where !runSeed(seed, scenarioIndex) { return false }
+            for scenarioIndex in scenarios.indices where !runSeed(seed, scenarioIndex) {
+                return false
+            }
             return true
         }
         let first = options.from ?? System.freshSeed
@@ -148,7 +150,8 @@ struct SeedSweep {
     private mutating func isDeterministic(_ run: Run, _ result: RunResult) -> Bool {
         System.limitRun()
         let world = SimulationRun.world(
-            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change, prepare: prepare)
+            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change,
+            prepare: prepare)
         let again = world.result
         world.discard()
         let differs = again.traceHash != result.traceHash
@@ -185,7 +188,8 @@ struct SeedSweep {
     private func writeFiles(of run: Run) {
         begin(run)
         let world = SimulationRun.world(
-            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change, keepsLines: true,
+            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change,
+            keepsLines: true,
             prepare: prepare)
         writeFile(world.traceText, in: file(of: run, ending: "trace"))
         writeFile(Picture.html(of: world), in: file(of: run, ending: "html"))
@@ -193,7 +197,8 @@ struct SeedSweep {
     }
 
     private func writeFile(_ text: String, in file: String) {
-        System.printLine(System.didWrite(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
+        System.printLine(
+            System.didWrite(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
     }
 
     // MARK: runs

@@ -118,7 +118,8 @@ private func writeExitMessage(_ number: Int32) {
 
 /// Appends the prepared line to the findings file.
 private func appendFinding() {
-    let path = UnsafeRawPointer(findingEntry + findingEntryCount).assumingMemoryBound(to: CChar.self)
+    let path = UnsafeRawPointer(findingEntry + findingEntryCount).assumingMemoryBound(
+        to: CChar.self)
     let descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
     guard descriptor >= 0 else { return }
     _ = Glibc.write(descriptor, findingEntry, findingEntryCount)

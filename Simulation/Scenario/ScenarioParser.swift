@@ -125,7 +125,8 @@ public struct ScenarioParser {
 
     private static var network: [Setting] {
         [
-            ("delay", \.delay, .time), ("loss", \.loss, .percentage), ("duplicate", \.duplicate, .percentage),
+            ("delay", \.delay, .time), ("loss", \.loss, .percentage),
+            ("duplicate", \.duplicate, .percentage),
             ("reset", \.reset, .percentage), ("reorder", \.reorder, .percentage),
         ]
     }
@@ -184,7 +185,8 @@ public struct ScenarioParser {
     }
 
     private mutating func fault(_ words: [Substring]) throws(ScenarioError) {
-        guard let name = words.first, let keyword = FaultKeyword(rawValue: Self.keyword(name)) else {
+        guard let name = words.first, let keyword = FaultKeyword(rawValue: Self.keyword(name))
+        else {
             let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
             throw error("unknown fault `\(words.first ?? "")`: use \(names)")
         }

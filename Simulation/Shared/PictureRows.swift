@@ -86,7 +86,9 @@ struct PictureRows {
     }
 
     /// Returns the periods from each election until that leader steps down or its process exits.
-    private func leaderPeriods(in lines: ArraySlice<TraceEvent>, since begin: Moment) -> [LeaderPeriod] {
+    private func leaderPeriods(in lines: ArraySlice<TraceEvent>, since begin: Moment)
+        -> [LeaderPeriod]
+    {
         var found: [LeaderPeriod] = []
         var leading: [(machine: Int, since: Moment)] = []
         func end(_ machine: Int, at moment: Moment) {

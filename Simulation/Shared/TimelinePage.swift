@@ -71,7 +71,8 @@ package struct TimelinePage {
         let names = lanes.enumerated().map {
             "<b style='left:\(Self.x($0) - 8)px'>\(Self.escaped($1))</b>"
         }
-        let link = rows.violationRow.map { _ in "<a href='#\(name)-broken'>go to the violation</a> " }
+        let link = rows.violationRow.map { _ in "<a href='#\(name)-broken'>go to the violation</a> "
+        }
         return """
             <section id='\(name)'><p>\(Self.omissions(rows))</p>
             <nav style='width:\(width)px'>\(names.joined())\

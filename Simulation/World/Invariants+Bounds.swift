@@ -49,7 +49,8 @@ extension Invariants {
         let bytes = replica.backlog.byteCount
         if count == 0, bytes != 0 { return "\(bytes) bytes of requests, but none is pending" }
         var countMax = ReplicaLimits.queuedRequestsMax + ReplicaLimits.highPriorityRequestsReserve
-        let forwardedMax = ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedHighPriorityReserve
+        let forwardedMax =
+            ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedHighPriorityReserve
         if replica.tip == nil {
             // Forwarded and postponed requests that no leader accepted return to the backlog, even if it is full.
             countMax += forwardedMax + ReplicaLimits.postponedRequestsMax

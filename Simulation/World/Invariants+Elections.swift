@@ -35,15 +35,19 @@ extension Invariants {
     func checkElection(_ process: MemberProcess) {
         let node = process.replica.node
         // The leader may have learned of a membership change in the turn in which it won.
-        let isElected = [records[process.node.machine].campaignMembership ?? node.membership, node.membership]
-            .contains { JointQuorum($0).isMet { votedFor(node, $0) } }
+        let isElected = [
+            records[process.node.machine].campaignMembership ?? node.membership, node.membership,
+        ]
+        .contains { JointQuorum($0).isMet { votedFor(node, $0) } }
         if !isElected {
             world.fail(
                 "a quorum elects",
                 "\(process.node.name) leads in term \(node.term.rawValue) without the votes of a quorum"
             )
         }
-        guard let needed = lastCommitted(before: node.term.rawValue), !has(node, needed) else { return }
+        guard let needed = lastCommitted(before: node.term.rawValue), !has(node, needed) else {
+            return
+        }
         world.fail(
             "leader completeness",
             "\(process.node.name) leads in term \(node.term.rawValue) without entry \(needed), which was "
@@ -53,7 +57,8 @@ extension Invariants {
     /// Whether a voter voted for the leader; a voter that has since been replaced is assumed to have done so.
     private func votedFor(_ leader: RaftNode, _ voter: MemberID) -> Bool {
         if voter == leader.id { return true }
-        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine) else {
+        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine)
+        else {
             return true
         }
         let term = leader.term.rawValue

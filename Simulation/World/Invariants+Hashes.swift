@@ -23,7 +23,8 @@ extension Invariants {
         // Use the same context for all members, so that the response headers are identical.
         let expected = try first.hashKV(at: revision, context)
         for node in world.activeNodes.dropFirst() {
-            guard let response = try node.process?.hashKV(at: revision, context), response != expected
+            guard let response = try node.process?.hashKV(at: revision, context),
+                response != expected
             else { continue }
             world.fail(
                 "equal hashes",

@@ -58,7 +58,9 @@ extension Invariants {
         }
         // After a truncation, only previously committed entries are known to be unchanged.
         let same = isKept ? previous.index : min(LogIndex(records[machine].commit), node.last.index)
-        guard let found = known.record(node, after: max(same, node.memoryBase.index)) else { return }
+        guard let found = known.record(node, after: max(same, node.memoryBase.index)) else {
+            return
+        }
         world.fail(
             "log matching",
             "entry \(found.index.rawValue) of term \(found.term.rawValue) has a different predecessor on "

@@ -125,7 +125,9 @@ final class Invariants {
 
     /// Checks that a read index covers every entry that was committed before it was requested.
     private func check(at index: LogIndex, for context: ReadContext, _ node: SimulatedNode) {
-        guard let committed = commitAtReadRequest.removeValue(forKey: context), index.rawValue < committed else {
+        guard let committed = commitAtReadRequest.removeValue(forKey: context),
+            index.rawValue < committed
+        else {
             return
         }
         world.fail(
@@ -224,7 +226,8 @@ final class Invariants {
         let commit = process.replica.node.commit
         let term = process.replica.node.term.rawValue
         let previous = records[machine].leading.membership
-        if previous == nil || records[machine].leading.since != process.replica.node.membershipIndex {
+        if previous == nil || records[machine].leading.since != process.replica.node.membershipIndex
+        {
             records[machine].leading.membership = process.replica.node.membership
             records[machine].leading.since = process.replica.node.membershipIndex
         }
@@ -264,7 +267,8 @@ final class Invariants {
         if voter.rawValue == leader.node.identity.memberID {
             return leader.replica.node.durable >= commit
         }
-        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine) else {
+        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine)
+        else {
             return true
         }
         let acknowledged = records[machine].acknowledged

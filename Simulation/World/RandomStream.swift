@@ -64,7 +64,9 @@ public struct RandomStream: Sendable {
     public mutating func reordered<Element>(_ elements: [Element]) -> [Element] {
         var result = elements
         guard result.count > 1 else { return result }
-        for position in (1..<result.count).reversed() { result.swapAt(position, below(position + 1)) }
+        for position in (1..<result.count).reversed() {
+            result.swapAt(position, below(position + 1))
+        }
         return result
     }
 }

@@ -30,7 +30,8 @@ extension World {
         guard failure == nil else { return }
         let what = "leader \(leader.name) was killed, and after"
         guard isDetected() else {
-            return fail("failover", "\(what) \(detectionTimeMax(timeout)) us no member has campaigned")
+            return fail(
+                "failover", "\(what) \(detectionTimeMax(timeout)) us no member has campaigned")
         }
         run(until: began.after(microseconds: failoverTimeMax(timeout))) { isServed }
         guard failure == nil else { return }

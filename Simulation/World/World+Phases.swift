@@ -72,7 +72,9 @@ extension World {
     /// Checks that each healed voter responds to a read of all keys; the history checkers verify the results.
     private func checkReadable(_ quorum: [Int]) {
         var unresponsive = quorum
-        for machine in quorum { readUntilSuccess(machine) { unresponsive.removeAll { $0 == machine } } }
+        for machine in quorum {
+            readUntilSuccess(machine) { unresponsive.removeAll { $0 == machine } }
+        }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { unresponsive.isEmpty }
         guard failure == nil, !unresponsive.isEmpty else { return }
         failLiveness("machines \(unresponsive) did not respond to a read", quorum)
@@ -132,7 +134,8 @@ extension World {
             return process.replica.node.membership != membership
         }
         let isChanging =
-            membership.isJoint || isDisputed || isBootstrapUndecided || membershipOperator?.hasDesiredMembership == false
+            membership.isJoint || isDisputed || isBootstrapUndecided
+            || membershipOperator?.hasDesiredMembership == false
             || voters.count != membership.voters.count
             || nodes.contains {
                 !$0.isRetired
@@ -149,7 +152,9 @@ extension World {
     /// It needs all its peers while some cannot tell whether the cluster exists, and the leader once it does exist.
     private var isBootstrapUndecided: Bool {
         let involved = nodes.filter { !$0.isRetired }
-        let needsConfirmation = involved.contains { $0.initialMembers.count > 1 && !$0.hasParticipated }
+        let needsConfirmation = involved.contains {
+            $0.initialMembers.count > 1 && !$0.hasParticipated
+        }
         guard needsConfirmation else { return false }
         return involved.contains { node in
             let response = node.process?.directory.respond(
@@ -163,7 +168,8 @@ extension World {
     func writeUntilSuccess(_ quorum: [Int], _ done: @escaping () -> Void) {
         guard let machine = faultRandom.pick(quorum) else { return }
         let put = Put(Array("alive".utf8), Array("\(now.microseconds)".utf8))
-        clients.run(ClientGroup.prober, machine, .put(put), timeout: .seconds(5)) { [self] outcome in
+        clients.run(ClientGroup.prober, machine, .put(put), timeout: .seconds(5)) {
+            [self] outcome in
             if case .answered = outcome { return done() }
             schedule(after: .milliseconds(200)) { [self] in writeUntilSuccess(quorum, done) }
         }
@@ -182,7 +188,9 @@ extension World {
         while now < end, failure == nil {
             run(until: now.after(microseconds: .seconds(1)))
             let hasDesiredMembership = membershipOperator?.hasDesiredMembership ?? true
-            if !clients.isBusy, hasDesiredMembership, isConverged, areFilesIntact { return runFinalChecks() }
+            if !clients.isBusy, hasDesiredMembership, isConverged, areFilesIntact {
+                return runFinalChecks()
+            }
         }
         guard failure == nil else { return }
         // Diverged members never converge, so let the harness check their current contents.
@@ -212,10 +220,13 @@ extension World {
             driftPerMillion: 2 * setup.clockDriftPerMillion, lateMax: lateMax,
             earliestResponseTimes: clients.earliestResponseTimes)
         // Without the store's final contents, the checker may be unable to resolve requests with unknown outcomes.
-        let violation = HistoryChecker.check(clients.history, terms: terms, shortage: shortage).first {
-            $0.rule != .undecided
+        let violation = HistoryChecker.check(clients.history, terms: terms, shortage: shortage)
+            .first {
+                $0.rule != .undecided
+            }
+        if let violation {
+            fail(violation.rule.rawValue, "\(violation)", at: moment(of: violation))
         }
-        if let violation { fail(violation.rule.rawValue, "\(violation)", at: moment(of: violation)) }
     }
 
     /// Checks the client history and the members' final contents.
@@ -335,7 +346,9 @@ extension World {
     }
 
     var isConverged: Bool {
-        guard let first = activeNodes.first?.process?.store.pages.committedState else { return false }
+        guard let first = activeNodes.first?.process?.store.pages.committedState else {
+            return false
+        }
         return activeNodes.allSatisfy { node in
             guard let process = node.process else { return false }
             return process.store.pages.committedState == first

@@ -18,7 +18,8 @@ extension World {
         }
         guard let machine = processRandom.pick(Array(nodes.indices)), machine != node.machine,
             nodes[machine].isAwake(at: now), let process = nodes[machine].process,
-            network.isOpen(from: node.machine, to: machine), network.isOpen(from: machine, to: node.machine)
+            network.isOpen(from: node.machine, to: machine),
+            network.isOpen(from: machine, to: node.machine)
         else { return }
         let request = MemberReplaceRequest(oldID: node.identity.memberID, name: node.name)
         let delay = network.latency(from: node.machine, to: machine)

@@ -14,7 +14,9 @@ extension World {
         let voters = votingNodes
         var left = voters.count
         for node in voters {
-            writeUntilSuccess([node.machine]) { [self] in probe(node, Self.probeRequests(node)) { left -= 1 } }
+            writeUntilSuccess([node.machine]) { [self] in
+                probe(node, Self.probeRequests(node)) { left -= 1 }
+            }
         }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { left == 0 }
         guard failure == nil, left > 0 else { return }
@@ -49,7 +51,9 @@ extension World {
         }
         run(until: end)
         let granted = clients.history.operations.compactMap { operation -> Int64? in
-            guard case .leaseGrant(let id, _)? = operation.completion?.response.body else { return nil }
+            guard case .leaseGrant(let id, _)? = operation.completion?.response.body else {
+                return nil
+            }
             return id
         }
         var left = granted.count

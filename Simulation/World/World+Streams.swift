@@ -44,7 +44,8 @@ extension World {
         process.after(microseconds: .milliseconds(Self.leaderlessTimeoutsMax * timeout)) {
             [self] process in
             // Skip a process that was paused: it may not have polled yet.
-            guard process.status.leaderlessPeriod == leaderlessPeriod, process.node.pausedUntil <= lost,
+            guard process.status.leaderlessPeriod == leaderlessPeriod,
+                process.node.pausedUntil <= lost,
                 clients.hasWatches(needingLeaderOn: process)
             else { return }
             fail(

@@ -240,7 +240,8 @@ public final class World {
     ) -> SimulatedNode {
         let machine = nodes.count
         let disk = SimulatedDisk(
-            random: RandomStream(seed: setup.seed, .disk, number: UInt64(machine + 1)), counter: faults)
+            random: RandomStream(seed: setup.seed, .disk, number: UInt64(machine + 1)),
+            counter: faults)
         disk.faults = setup.disk
         var random = RandomStream(seed: setup.seed, .node, number: UInt64(machine) << 32)
         let width = setup.clockDriftPerMillion
@@ -265,7 +266,9 @@ public final class World {
         guard node.process == nil, !node.isHeldDown, !node.awaitsIdentity else { return }
         if let migration = node.migration { return migration.start() }
         guard admitsStart(of: node) else { return }
-        guard !node.isRetired, !setup.hasAutomaticMembership || belongsToMember(node) else { return }
+        guard !node.isRetired, !setup.hasAutomaticMembership || belongsToMember(node) else {
+            return
+        }
         // Installing a downloaded snapshot needs additional disk space.
         let hasData =
             node.disk.databasePages > 0 && node.disk.files { $0.contains("/incoming/") }.isEmpty

@@ -65,7 +65,8 @@ public final class BoltDatabase {
     private static func findMeta(
         _ source: any BoltSource
     ) throws(BoltError) -> (BoltMeta, corruption: BoltError?) {
-        var first: Result<BoltMeta, BoltError> = .failure(.unrecognizedFormat(reason: "it is too short"))
+        var first: Result<BoltMeta, BoltError> = .failure(
+            .unrecognizedFormat(reason: "it is too short"))
         if let found = try readMeta(source, at: 0) { first = found }
         switch first {
         case .success(let meta):

@@ -87,7 +87,8 @@ package struct BoltMeta: Equatable, Sendable {
         }
         let version = bytes.boltInteger(at: 4, as: UInt32.self)
         guard version == BoltFormat.version else {
-            return .failure(.unrecognizedFormat(reason: "bbolt format \(version), only format 2 is supported"))
+            return .failure(
+                .unrecognizedFormat(reason: "bbolt format \(version), only format 2 is supported"))
         }
         guard bytes.boltInteger(at: 56, as: UInt64.self) == checksum(bytes) else {
             return .failure(.unrecognizedFormat(reason: "a meta page does not match its checksum"))

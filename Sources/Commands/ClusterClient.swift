@@ -31,7 +31,8 @@ final class ClusterClient {
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
     ) throws(CommandError) -> Response {
-        try EndpointFlags.withClientErrors { () throws(ClientError) in try attempt(method, request.encoded())
+        try EndpointFlags.withClientErrors { () throws(ClientError) in
+            try attempt(method, request.encoded())
         }
     }
 
@@ -48,7 +49,8 @@ final class ClusterClient {
                 connection = nil
                 do throws(ClientError) {
                     let response: Response = try client.call(
-                        method, request, token: token, timeoutMilliseconds: Self.callTimeoutMilliseconds)
+                        method, request, token: token,
+                        timeoutMilliseconds: Self.callTimeoutMilliseconds)
                     connection = (client, token)
                     return response
                 } catch .refused(let status) where !Self.isTransient(.refused(status)) {
@@ -81,7 +83,8 @@ final class ClusterClient {
         var pending = Array(requests.indices)
         for round in 0... {
             if round < Self.pipelineRoundsMax {
-                for (index, result) in zip(pending, pipeline(method, pending.map { requests[$0] })) {
+                for (index, result) in zip(pending, pipeline(method, pending.map { requests[$0] }))
+                {
                     results[index] = Self.finalResult(result)
                 }
                 pending.removeAll { results[$0] != nil }
@@ -104,7 +107,8 @@ final class ClusterClient {
         guard let (client, token) = connection else { return [] }
         do throws(ClientError) {
             return try client.pipeline(
-                method.path, requests, token: token, timeoutMilliseconds: Self.callTimeoutMilliseconds)
+                method.path, requests, token: token,
+                timeoutMilliseconds: Self.callTimeoutMilliseconds)
         } catch {
             skipMember()
             return []

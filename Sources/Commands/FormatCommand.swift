@@ -98,7 +98,8 @@ enum FormatCommand {
                 } catch .refused(let status) where status.code == .unimplemented {
                     cluster.client.skipMember()
                 } catch .refused(EtcdError.permissionDenied.status) {
-                    throw .protocolError(reason: "etcdserver: permission denied: the role root is needed")
+                    throw .protocolError(
+                        reason: "etcdserver: permission denied: the role root is needed")
                 }
             }
             // Confirm with a linearizable read, which fails on an older release that a format 2 cluster has excluded.

@@ -50,7 +50,8 @@ final class MemberConnection {
         do throws(CommandError) {
             try EndpointFlags.withClientErrors { () throws(ClientError) in
                 try activeClient.begin(
-                    method.path, request.encoded(), token: currentToken, timeoutMilliseconds: timeout)
+                    method.path, request.encoded(), token: currentToken,
+                    timeoutMilliseconds: timeout)
                 while let message = try activeClient.next() {
                     do throws(WireError) {
                         try body(message)

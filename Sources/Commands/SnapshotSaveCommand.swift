@@ -57,7 +57,9 @@ enum SnapshotSaveCommand {
         var progress: Progress?
         // The last part is the checksum, so each part is written only after the next one arrives.
         var last: [UInt8] = []
-        while let message = try EndpointFlags.withClientErrors({ () throws(ClientError) in try client.next() }
+        while let message = try EndpointFlags.withClientErrors({ () throws(ClientError) in
+            try client.next()
+        }
         ) {
             let part: SnapshotPart
             do throws(WireError) {

@@ -145,7 +145,8 @@ private struct TouchedKeys {
             var nestedKeys = try TouchedKeys(of: nested.success)
             // Both branches of one nested transaction may put the same key: only one of them runs.
             nestedKeys.add(try TouchedKeys(of: nested.failure))
-            guard puts.isDisjoint(with: nestedKeys.puts), !deletes.containsAny(of: nestedKeys.puts) else {
+            guard puts.isDisjoint(with: nestedKeys.puts), !deletes.containsAny(of: nestedKeys.puts)
+            else {
                 throw .duplicateKey
             }
             add(nestedKeys)

@@ -73,7 +73,9 @@ package final class OutputFile {
                 try proceed()
                 digest.update(chunk)
             }
-            try withFileErrors(path) { () throws(BoltError) in try write(digest.finish(), at: byteCount) }
+            try withFileErrors(path) { () throws(BoltError) in
+                try write(digest.finish(), at: byteCount)
+            }
         }
         do throws(DiskError) {
             try file.sync()

@@ -41,7 +41,8 @@ package final class ScratchFile {
         for source: String, beside siblingPath: String, stem: String = ".martlet"
     ) throws(CommandError) -> (descriptor: Int32, name: String) {
         let folders =
-            environmentValue("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: siblingPath)] + systemFolders
+            environmentValue("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: siblingPath)]
+            + systemFolders
         var reason = ""
         for folder in folders {
             var name = Array("\(folder)/\(stem)-XXXXXX".utf8CString)
@@ -76,7 +77,8 @@ package final class ScratchFile {
         var done = 0
         while done < bytes.count {
             let count = pwrite(
-                descriptor, bytes.baseAddress.map { $0 + done }, bytes.count - done, position + done)
+                descriptor, bytes.baseAddress.map { $0 + done }, bytes.count - done, position + done
+            )
             guard count > 0 || errno == EINTR else {
                 throw .refused(
                     "\(source) cannot be decompressed: \(String(cString: strerror(errno))). Set TMPDIR to a directory "

@@ -37,7 +37,8 @@ final class Authorizer {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return true
         case SQLITE_READ:
             // A source without a name is a subquery.
-            guard let name = first, !name.isEmpty, !Self.allowedTables.contains(name.lowercased()) else {
+            guard let name = first, !name.isEmpty, !Self.allowedTables.contains(name.lowercased())
+            else {
                 return true
             }
             guard second?.isEmpty == false else {

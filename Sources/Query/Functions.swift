@@ -22,7 +22,8 @@ enum Functions {
                     let key = Functions.bytes(values?[0])
                     let length = Functions.prefixLength(
                         of: key, parts: Int(sqlite3_value_int64(values?[1])))
-                    Functions.setResult(UnsafeRawBufferPointer(rebasing: key[..<length]), to: context)
+                    Functions.setResult(
+                        UnsafeRawBufferPointer(rebasing: key[..<length]), to: context)
                 }, nil, nil, nil),
             // readable(bytes): escapes the bytes as text, because LIKE stops at a zero byte.
             sqlite3_create_function_v2(
@@ -32,7 +33,9 @@ enum Functions {
                     let bytes = Functions.bytes(values?[0])
                     // Fast path: most values are printable ASCII and need no escaping.
                     let unprintableCount = bytes.count { !(0x20..<0x7f).contains($0) }
-                    guard unprintableCount > 0 else { return Functions.setResult(bytes, to: context) }
+                    guard unprintableCount > 0 else {
+                        return Functions.setResult(bytes, to: context)
+                    }
                     // An escaped byte takes four bytes, and this buffer is outside SQLite's memory limit.
                     guard bytes.count + 3 * unprintableCount <= Functions.valueBytesMax else {
                         return sqlite3_result_error_toobig(context)

@@ -139,7 +139,9 @@ extension Query {
         "SELECT \(View.kine.columns.map(\.expression).joined(separator: ", ")) FROM \(View.kine.source)"
 
     /// Whether `sql` ends where a statement could, rather than inside a quoted name, a string or a comment.
-    package static func endsAtStatementBoundary(_ sql: String) -> Bool { sqlite3_complete(sql + ";") != 0 }
+    package static func endsAtStatementBoundary(_ sql: String) -> Bool {
+        sqlite3_complete(sql + ";") != 0
+    }
 
     /// Whether `sql` ends with a semicolon that terminates a statement.
     package static func isComplete(_ sql: String) -> Bool { sqlite3_complete(sql) != 0 }

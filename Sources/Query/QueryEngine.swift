@@ -152,7 +152,9 @@ extension QueryEngine {
         if let refusal = authorizer.refusal { throw .refused(refusal) }
         guard code == SQLITE_OK else { throw failure(code) }
         guard isSingleStatement else { throw .refused("one statement at a time") }
-        guard sqlite3_stmt_readonly(statement) != 0 else { throw .refused(Authorizer.readOnlyMessage) }
+        guard sqlite3_stmt_readonly(statement) != 0 else {
+            throw .refused(Authorizer.readOnlyMessage)
+        }
         for name in authorizer.sources.sorted() where isBuiltIn(name, connection) {
             authorizer.refuse(table: name)
         }

@@ -20,7 +20,9 @@ package enum ReadableText {
             case .valid(let encoded):
                 let scalar = UTF8.decode(encoded)
                 let isLineBreakOrTab = scalar == "\n" || scalar == "\r" || scalar == "\t"
-                (length, isPlain) = (encoded.count, isLineBreakOrTab ? keepsLines : !isControl(scalar))
+                (length, isPlain) = (
+                    encoded.count, isLineBreakOrTab ? keepsLines : !isControl(scalar)
+                )
             }
             for byte in bytes[offset..<(offset + length)] {
                 if isPlain {

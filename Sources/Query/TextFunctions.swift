@@ -91,7 +91,9 @@ extension Functions {
     }
 
     /// Returns false if an argument is NULL, which makes the result NULL, or the second is too long, which is an error.
-    private static func validateArguments(_ context: OpaquePointer?, _ values: Values, _ count: Int) -> Bool {
+    private static func validateArguments(_ context: OpaquePointer?, _ values: Values, _ count: Int)
+        -> Bool
+    {
         guard (0..<count).allSatisfy({ sqlite3_value_type(values[$0]) != SQLITE_NULL }) else {
             return false
         }
@@ -115,7 +117,8 @@ extension Functions {
         guard let start = text.baseAddress else { return nil }
         var firstOffset = 0
         while text.count - firstOffset >= part.count,
-            let found = memchr(start + firstOffset, Int32(first), text.count - firstOffset - part.count + 1)
+            let found = memchr(
+                start + firstOffset, Int32(first), text.count - firstOffset - part.count + 1)
         {
             firstOffset = start.distance(to: UnsafeRawPointer(found))
             if memcmp(found, needle, part.count) == 0 { return firstOffset }

@@ -58,7 +58,8 @@ struct View: Sendable {
     /// Builds the SELECT for the rows that satisfy `conditions`, whose operands become its parameters.
     ///
     /// - Parameter columnMask: one bit per requested column; the other columns are NULL and are not computed.
-    func statement(_ columnMask: UInt64, where conditions: [Condition], _ direction: String?) -> String
+    func statement(_ columnMask: UInt64, where conditions: [Condition], _ direction: String?)
+        -> String
     {
         let expressions = columns.enumerated().map { index, column in
             columnMask >> UInt64(index) & 1 == 0 ? "NULL" : column.expression

@@ -160,7 +160,9 @@ enum ViewModule {
     // MARK: planning
 
     /// Implements xBestIndex: chooses the constraints to push down, estimates the cost and builds the statement.
-    private static func plan(_ open: OpenView, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>)
+    private static func plan(
+        _ open: OpenView, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>
+    )
         -> Int32
     {
         let view = open.view
@@ -188,7 +190,8 @@ enum ViewModule {
         indexInfo.pointee.estimatedRows = isExact ? 10 : conditions.isEmpty ? 1_000_000 : 10_000
         indexInfo.pointee.estimatedCost = Double(indexInfo.pointee.estimatedRows) * 2
         let text = view.statement(
-            indexInfo.pointee.colUsed & open.availableColumns, where: conditions.map(\.1), direction)
+            indexInfo.pointee.colUsed & open.availableColumns, where: conditions.map(\.1), direction
+        )
         guard let copy = sqlite3_malloc64(UInt64(text.utf8.count + 1)) else { return SQLITE_NOMEM }
         text.withCString { copy.copyMemory(from: $0, byteCount: text.utf8.count + 1) }
         indexInfo.pointee.idxStr = copy.assumingMemoryBound(to: CChar.self)
@@ -203,12 +206,16 @@ enum ViewModule {
         (0..<Int(indexInfo.pointee.nConstraint)).compactMap { constraintIndex in
             let constraint = indexInfo.pointee.aConstraint[constraintIndex]
             // Stored keys are ordered bytewise, so only the BINARY collation can be pushed down.
-            guard constraint.usable != 0, constraint.iColumn >= 0, let comparison = comparisonOperator(constraint.op),
+            guard constraint.usable != 0, constraint.iColumn >= 0,
+                let comparison = comparisonOperator(constraint.op),
                 let lookup = view.columns[Int(constraint.iColumn)].lookup,
                 strcmp(sqlite3_vtab_collation(indexInfo, Int32(constraintIndex)), "BINARY") == 0
             else { return nil }
             if case .number = lookup, comparison != "=" { return nil }
-            return (constraintIndex, View.Condition(column: Int(constraint.iColumn), comparison: comparison))
+            return (
+                constraintIndex,
+                View.Condition(column: Int(constraint.iColumn), comparison: comparison)
+            )
         }
     }
 

@@ -31,7 +31,9 @@ extension RaftNode {
             isSoleVoter && configuration.soleVoterCampaignsAtFirstTick && role == .follower
             && leader == nil
         let hasTimedOut = electionElapsed >= electionTimeout
-        if mayCampaign, campaignsAsSoleVoter || hasTimedOut { return campaign(isAfterDisconnect: false) }
+        if mayCampaign, campaignsAsSoleVoter || hasTimedOut {
+            return campaign(isAfterDisconnect: false)
+        }
         // A non-voter cannot campaign, but must still forget an unresponsive leader: the next leader may be a member
         // that it does not know yet, and it accepts unknown members only while it has no leader.
         if hasTimedOut, leader != nil { return becomeFollower(nil, term: term) }
@@ -131,11 +133,17 @@ extension RaftNode {
     mutating func receivePreVoteRequest(_ message: Message, last: EntryID) {
         if hasLiveLeader { return respondToProbe(message.from) }
         if suspectsLeader, suspicionPoll != nil, message.term == term.next {
-            guard outranks(message.from, last: last) else { return rejectAndResendPreVote(against: message) }
+            guard outranks(message.from, last: last) else {
+                return rejectAndResendPreVote(against: message)
+            }
             suspicionPoll = nil
         }
-        if case .preCandidate(_, isAfterDisconnect: true, votes: _) = state, message.term == term.next {
-            guard outranks(message.from, last: last) else { return rejectAndResendPreVote(against: message) }
+        if case .preCandidate(_, isAfterDisconnect: true, votes: _) = state,
+            message.term == term.next
+        {
+            guard outranks(message.from, last: last) else {
+                return rejectAndResendPreVote(against: message)
+            }
             becomeFollower(nil, term: term)
         }
         let mayVote =
@@ -202,7 +210,9 @@ extension RaftNode {
 
     mutating func receivePreVoteResponse(_ message: Message, granted: Bool) {
         if suspectsLeader { return receiveSuspicionVote(message, granted: granted) }
-        guard case .preCandidate(var ballot, let isAfterDisconnect, let votes) = state else { return }
+        guard case .preCandidate(var ballot, let isAfterDisconnect, let votes) = state else {
+            return
+        }
         guard !granted || message.term == term.next else { return }
         ballot.record(message.from, granted: granted)
         state = .preCandidate(ballot, isAfterDisconnect: isAfterDisconnect, votes: votes)

@@ -43,8 +43,11 @@ extension RaftNode {
             receivePreVoteResponse(message, granted: true)
             return false
         case .voteRequest(_, let isTransfer):
-            let hasGrantedPreVote = grantedPreVote.map { $0 == (message.from, message.term) } ?? false
-            if configuration.checkQuorum, hasLiveLeader, !isTransfer, !hasGrantedPreVote { return false }
+            let hasGrantedPreVote =
+                grantedPreVote.map { $0 == (message.from, message.term) } ?? false
+            if configuration.checkQuorum, hasLiveLeader, !isTransfer, !hasGrantedPreVote {
+                return false
+            }
             becomeFollower(nil, term: message.term)
         case .append, .committed, .heartbeat, .timeoutNow, .snapshotOffer:
             becomeFollower(message.from, term: message.term)
@@ -161,7 +164,9 @@ extension RaftNode {
     }
 
     /// Whether the entries follow `previous` with consecutive indexes, valid terms and decodable memberships.
-    private func isContiguous(_ entries: [Entry], after previous: EntryID, notAbove limit: Term) -> Bool {
+    private func isContiguous(_ entries: [Entry], after previous: EntryID, notAbove limit: Term)
+        -> Bool
+    {
         var last = previous
         for entry in entries {
             guard entry.id.index == last.index.next, entry.id.term >= last.term else {
@@ -191,7 +196,8 @@ extension RaftNode {
     private mutating func truncate(after index: LogIndex) {
         precondition(
             index >= hardState.commit,
-            "cut after \(index.rawValue) would lose committed entries to \(hardState.commit.rawValue)")
+            "cut after \(index.rawValue) would lose committed entries to \(hardState.commit.rawValue)"
+        )
         uncommittedBytes -= log.truncate(after: index)
         saves.truncate(after: index)
         if history.truncate(after: index) { useNewestMembership() }

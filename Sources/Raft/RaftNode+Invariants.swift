@@ -10,7 +10,8 @@ extension RaftNode {
             log.base.index <= applied,
             "entries through \(log.base.index.rawValue) dropped, applied \(applied.rawValue)")
         precondition(
-            applied <= reportedCommit, "applied \(applied.rawValue), reported \(reportedCommit.rawValue)")
+            applied <= reportedCommit,
+            "applied \(applied.rawValue), reported \(reportedCommit.rawValue)")
         precondition(
             reportedCommit <= hardState.commit,
             "reported \(reportedCommit.rawValue), committed \(hardState.commit.rawValue)")

@@ -103,7 +103,9 @@ extension RaftNode {
         guard case .leader = state else { return }
         let index = quorumIndex(withOwn: saves.durable)
         #if SIMULATION
-            if RaftBug.soleVoterUnsaved.isPlanted, quorum.voters == [id], last.index > hardState.commit {
+            if RaftBug.soleVoterUnsaved.isPlanted, quorum.voters == [id],
+                last.index > hardState.commit
+            {
                 return commitEntries(through: last.index)
             }
             if RaftBug.oldTermCommit.isPlanted, index > hardState.commit {

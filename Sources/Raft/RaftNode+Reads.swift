@@ -51,7 +51,9 @@ extension RaftNode {
     private mutating func enqueueRead(_ request: ReadQueue.Request, mayWait: Bool) {
         if isSoleVoter, hasCommittedInTerm { return respond(request, index: hardState.commit) }
         #if SIMULATION
-            if RaftBug.readWithoutQuorum.isPlanted { return respond(request, index: hardState.commit) }
+            if RaftBug.readWithoutQuorum.isPlanted {
+                return respond(request, index: hardState.commit)
+            }
         #endif
         guard case .leader(var leader) = state else { return }
         guard leader.reads.count < configuration.limits.pendingReadsMax else {
@@ -62,7 +64,8 @@ extension RaftNode {
         let mayBegin =
             hasCommittedInTerm && (!leader.reads.hasRoundUnderway || leader.reads.isQuiet)
         if mayBegin, mayWait {
-            _ = leader.reads.beginRound(commit: hardState.commit, takingWaiting: true, isQuiet: true)
+            _ = leader.reads.beginRound(
+                commit: hardState.commit, takingWaiting: true, isQuiet: true)
         }
         state = .leader(leader)
         if mayBegin, !mayWait { beginRound() }

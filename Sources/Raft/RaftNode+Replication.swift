@@ -56,7 +56,8 @@ extension RaftNode {
 
     private mutating func sendCommitIndex(to peer: inout Progress) {
         guard let entryTerm = log.term(at: hardState.commit) else {
-            preconditionFailure("the last committed entry, \(hardState.commit.rawValue), was dropped")
+            preconditionFailure(
+                "the last committed entry, \(hardState.commit.rawValue), was dropped")
         }
         peer.sentCommit = hardState.commit
         let last = EntryID(term: entryTerm, index: hardState.commit)

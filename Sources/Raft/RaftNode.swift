@@ -179,7 +179,8 @@ public struct RaftNode: Sendable {
 
     /// Turns the state changes of this step into effects.
     private mutating func finishStep() -> Effects {
-        let mustSaveHardState = hardState.term != savedHardState.term || hardState.vote != savedHardState.vote
+        let mustSaveHardState =
+            hardState.term != savedHardState.term || hardState.vote != savedHardState.vote
         if mustSaveHardState || (effects.needsSave && hardState.commit != savedHardState.commit) {
             effects.save = hardState
             #if SIMULATION

@@ -200,7 +200,10 @@ extension Configuration {
         let requestsNoCertificate = !clientCertAuth || certFile.isEmpty
         for (flag, isGiven) in [
             ("--client-crl-file", !clientCRLFile.isEmpty),
-            ("--client-cert-allowed-hostname", !clientAllowedHostnames.isEmpty && requestsNoCertificate),
+            (
+                "--client-cert-allowed-hostname",
+                !clientAllowedHostnames.isEmpty && requestsNoCertificate
+            ),
         ] where isGiven {
             // A certificate's contents mean nothing without a trusted issuer; etcd would admit every client.
             throw .conflict(

@@ -79,7 +79,8 @@ extension Configuration {
 
         if isK8sDqlite {
             return try load(
-                k8sDqlite: flags, environment: environment, readFile: ConfigurationFile.readIfPresent)
+                k8sDqlite: flags, environment: environment,
+                readFile: ConfigurationFile.readIfPresent)
         }
         let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
         let path = flags.text(of: "config-file") ?? variables["ETCD_CONFIG_FILE"] ?? ""

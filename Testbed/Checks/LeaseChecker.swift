@@ -81,12 +81,15 @@ final class LeaseChecker: Checker {
             }
         case .request: for id in call.leases { use(id) }
         case .response(_, let message) where [.leaseGrant, .leaseKeepAlive].contains(call.method):
-            if let response = DecodedLeaseResponse(valid: message) { handle(response, of: call.method) }
+            if let response = DecodedLeaseResponse(valid: message) {
+                handle(response, of: call.method)
+            }
         case .ended(_, .status(let status)) where status == EtcdError.leaseNotFound.status:
             if call.leases.count == 1 { markNotified(call.leases[0]) }
         case .ended(_, .canceled) where call.method == .leaseKeepAlive && call.waitingSince == nil:
             // Closing an idle stream is how a client stops renewing. Some also close it after each renewal.
-            for id in call.leases where leases[id]?.notifiedAt == nil && leases[id]?.interruption == nil {
+            for id in call.leases
+            where leases[id]?.notifiedAt == nil && leases[id]?.interruption == nil {
                 if let lease = leases[id], lease.renewed.age > Self.inFlight / 4 {
                     lease.isRenewing = false
                 }
@@ -131,7 +134,9 @@ final class LeaseChecker: Checker {
     }
 
     private func use(_ id: Int64) {
-        guard let lease = leases[id], let notifiedAt = lease.notifiedAt, notifiedAt.age > Self.inFlight else {
+        guard let lease = leases[id], let notifiedAt = lease.notifiedAt,
+            notifiedAt.age > Self.inFlight
+        else {
             return
         }
         lease.usesAfterEnd += 1

@@ -62,7 +62,8 @@ final class WatchChecker: Checker {
         case .request(_, let message):
             switch WatchRequest(valid: message) {
             case .create(let request): requests[ObjectIdentifier(call), default: []].append(request)
-            case .cancel(let request): streamWatches.first { $0.id == request.watchID }?.finish(.byClient)
+            case .cancel(let request):
+                streamWatches.first { $0.id == request.watchID }?.finish(.byClient)
             default: break
             }
         case .response(_, let message):

@@ -20,7 +20,8 @@ enum TestbedCommand {
     private static func run(_ arguments: ArraySlice<String>) async throws -> Int32 {
         let own = arguments.prefix { $0 != "--" }.prefix(2)
         switch arguments.first {
-        case _ where own.contains("--help") || own.contains("-h"), "help": System.printLine(Options.usage)
+        case _ where own.contains("--help") || own.contains("-h"), "help":
+            System.printLine(Options.usage)
         case "--version", "version": System.printLine("martlet-testbed Version: \(Product.version)")
         case "run": return try await Run(Options(arguments.dropFirst())).execute()
         case "scenarios": try showScenarios(arguments.dropFirst().first)

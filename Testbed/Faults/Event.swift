@@ -42,10 +42,12 @@ enum Event: String, CaseIterable {
             }
             return response.created ? .watch : response.events.isEmpty ? nil : .event
         case .leaseGrant: return .lease
-        case .leaseKeepAlive: return DecodedLeaseResponse(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
+        case .leaseKeepAlive:
+            return DecodedLeaseResponse(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
         case .lock, .campaign: return .lock
         case .txn:
-            return call.lock != nil && DecodedTxnResponse(valid: response)?.succeeded == true ? .lock : nil
+            return call.lock != nil && DecodedTxnResponse(valid: response)?.succeeded == true
+                ? .lock : nil
         case .authenticate: return .login
         default: return nil
         }

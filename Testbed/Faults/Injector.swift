@@ -39,7 +39,8 @@ final class Injector {
             let fault = Fault(rule, using: &random, isRequired: !scenario.acceptsAnyFault)
             let positions = UInt64(faults.count + 1)
             faults.insert(
-                fault, at: scenario.acceptsAnyFault ? Int(random.next(below: positions)) : faults.count
+                fault,
+                at: scenario.acceptsAnyFault ? Int(random.next(below: positions)) : faults.count
             )
         }
         proxy.onObservation = { self.count($0) }

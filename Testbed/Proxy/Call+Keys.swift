@@ -124,7 +124,9 @@ struct Execution {
         // The chunks of a streamed range are not decoded; the first chunk counts as a read of the whole range.
         case .rangeStream: result.responses = [.range(.empty)]
         default:
-            (result.header, result.responses) = (DecodedHeaderOnlyResponse(valid: response)?.header, [.none])
+            (result.header, result.responses) = (
+                DecodedHeaderOnlyResponse(valid: response)?.header, [.none]
+            )
         }
         if call.method != .txn { result.succeeded = true }
         (revision, succeeded) = (result.header == nil ? .max : result.revision, result.succeeded)

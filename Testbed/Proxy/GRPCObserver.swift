@@ -78,7 +78,8 @@ final class GRPCObserver: Observer {
                 switch reader.next(&rest, bytesMax: observedBytesMax, allowsCompressed: true) {
                 case .message(let message): messages.append(message)
                 case .compressed(let compressed):
-                    if case .message(let message) = Gzip.decompress(compressed, bytesMax: observedBytesMax)
+                    if case .message(let message) = Gzip.decompress(
+                        compressed, bytesMax: observedBytesMax)
                     {
                         messages.append(message)
                     }

@@ -91,8 +91,10 @@ extension Observation {
             }
             return
                 "\(counted(response.events.count, "event")), \(last.key.text) at \(last.modRevision)"
-        case .leaseGrant, .leaseKeepAlive: return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
-        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false: return "condition failed"
+        case .leaseGrant, .leaseKeepAlive:
+            return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
+        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false:
+            return "condition failed"
         default: return "revision \(DecodedHeaderOnlyResponse(valid: message)?.revision ?? 0)"
         }
     }

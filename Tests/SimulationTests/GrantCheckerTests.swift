@@ -27,7 +27,8 @@ struct GrantCheckerTests {
         need: GrantHistory.Kind = .write, isBeyond: Bool = false, isLocal: Bool = false
     ) -> GrantHistory.Use {
         GrantHistory.Use(
-            user: user, invoked: invoked, ended: ended, grant: 0, need: need, exceedsGrant: isBeyond,
+            user: user, invoked: invoked, ended: ended, grant: 0, need: need,
+            exceedsGrant: isBeyond,
             isLocal: isLocal, revision: revision, text: "put")
     }
 

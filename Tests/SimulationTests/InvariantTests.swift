@@ -81,7 +81,9 @@ struct InvariantTests {
     func soundDisk() throws {
         let corruption = StorageError.corruptPage(page: 2, reason: "nobody knows")
         for isAtFault in [false, true] {
-            for news in [ReplicaNotification.logFailed(.busy(what: "nothing")), .corrupt(corruption)] {
+            for news in [
+                ReplicaNotification.logFailed(.busy(what: "nothing")), .corrupt(corruption),
+            ] {
                 let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
                 defer { world.release() }
                 world.bootstrap()

@@ -121,7 +121,8 @@ struct SeedTests {
                 keyword: .fulldisk, every: UInt64.milliseconds(500)...UInt64.seconds(1),
                 duration: UInt64.seconds(1)...UInt64.seconds(2)),
             FaultRule(
-                keyword: .transfer, every: UInt64.milliseconds(300)...UInt64.milliseconds(600), duration: 0...0
+                keyword: .transfer, every: UInt64.milliseconds(300)...UInt64.milliseconds(600),
+                duration: 0...0
             ),
         ]
         scenario.keepsAllRules = true
@@ -142,7 +143,8 @@ struct SeedTests {
         scenario.members = 3...3
         scenario.rules = [
             FaultRule(
-                keyword: .rot, every: UInt64.milliseconds(200)...UInt64.milliseconds(600), duration: 0...0),
+                keyword: .rot, every: UInt64.milliseconds(200)...UInt64.milliseconds(600),
+                duration: 0...0),
             FaultRule(
                 keyword: .restart, every: UInt64.seconds(1)...UInt64.seconds(2),
                 duration: UInt64.milliseconds(10)...UInt64.milliseconds(500)),
@@ -180,7 +182,8 @@ struct SeedTests {
         var scenario = try ScenarioFiles.short("members")
         scenario.members = 3...3
         scenario.rules = [
-            FaultRule(keyword: .lostdisk, every: UInt64.seconds(1)...UInt64.seconds(2), duration: 0...0)
+            FaultRule(
+                keyword: .lostdisk, every: UInt64.seconds(1)...UInt64.seconds(2), duration: 0...0)
         ]
         scenario.keepsAllRules = true
         scenario.duration = UInt64.seconds(12)...UInt64.seconds(12)

@@ -62,7 +62,8 @@ struct HTTPClientTests {
     func bounded() {
         let body = [UInt8](repeating: 0x20, count: HTTPResponseReader.bytesMax)
         #expect(
-            throws: Transport.ClientError.protocolError(reason: "the HTTP response is larger than 4 MiB")
+            throws: Transport.ClientError.protocolError(
+                reason: "the HTTP response is larger than 4 MiB")
         ) {
             try read(Array("\(Self.ok)\r\n".utf8) + body)
         }

@@ -39,7 +39,8 @@ struct HalfCloseTests {
         try client.endWriting()
         let responses = String(decoding: try client.readToEnd(), as: UTF8.self)
 
-        #expect(responses.ranges(of: "HTTP/1.1 200 OK\r\n").count == 2 && responses.hasSuffix("late"))
+        #expect(
+            responses.ranges(of: "HTTP/1.1 200 OK\r\n").count == 2 && responses.hasSuffix("late"))
         #expect(!isTLS || client.hasHeardEnd)
         try server.stop()
         #expect(server.log.all.isEmpty)

@@ -312,7 +312,8 @@ struct PeerRefusalTests {
         let registry = PeerRegistry(limits: settings.limits)
         let channel = EmbeddedChannel(loop: loop)
         _ = try PeerSockets.install(
-            PeerAcceptingNegotiator(settings: settings, registry: registry, address: "a", host: "a"),
+            PeerAcceptingNegotiator(
+                settings: settings, registry: registry, address: "a", host: "a"),
             on: channel, settings: settings, address: "a", role: nil, remoteIP: nil)
         try channel.connect(to: SocketAddress(ipAddress: "10.0.0.1", port: 1)).wait()
         try channel.writeInbound(ByteBuffer(bytes: hello()))
@@ -363,7 +364,8 @@ struct PeerRefusalTests {
 
     private func reply(cluster: UInt64 = 7, member: UInt64 = 2, version: UInt16 = 1) -> [UInt8] {
         let identity = PeerIdentity(clusterID: cluster, memberID: member, name: "")
-        let response = PeerHelloResponse(refusal: nil, version: version, identity: identity, text: "")
+        let response = PeerHelloResponse(
+            refusal: nil, version: version, identity: identity, text: "")
         return Array(response.encoded.readableBytesView)
     }
 

@@ -98,7 +98,8 @@ package final class MemoryAccount {
     ///
     /// - Parameter isLightlyLoaded: whether the client has few long-lived allocations, and so may use a reserve.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
-        memory.longLivedBytes + pendingLongLived + bytes <= memory.capacity / 100 * (isLightlyLoaded ? 55 : 45)
+        memory.longLivedBytes + pendingLongLived + bytes <= memory.capacity / 100
+            * (isLightlyLoaded ? 55 : 45)
     }
 
     /// Whether a new connection may be accepted, leaving a reserve for the streams of existing connections.

@@ -17,7 +17,8 @@ enum DiffCommand {
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [
-                CommandFlag("from", default: "", "The earlier point: \(HistoryPoint.acceptedFormats)."),
+                CommandFlag(
+                    "from", default: "", "The earlier point: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag(
                     "to", default: "", "The later point. Defaults to the cluster's present state."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),

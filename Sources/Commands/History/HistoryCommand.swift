@@ -20,7 +20,8 @@ struct HistoryCommand {
             fileCount: 1, takesMoreFiles: true,
             flags: [
                 CommandFlag(
-                    "since", default: "1h", "Where the list starts: \(HistoryPoint.acceptedFormats)."),
+                    "since", default: "1h",
+                    "Where the list starts: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: [])
@@ -155,7 +156,8 @@ struct HistoryCommand {
                 listing.add(change)
             }
             position = page.position
-            listedRevision = max(listedRevision, position > 0 ? PackedRevision(rawValue: position).main - 1 : end)
+            listedRevision = max(
+                listedRevision, position > 0 ? PackedRevision(rawValue: position).main - 1 : end)
         }
     }
 

@@ -49,7 +49,8 @@ final class UndoExecution {
         if !isRepeated {
             // If the cluster cannot be reached, this fails before anything is in doubt.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (steps[0].key, true) }
-            pending.sentRevision = (try client.call(.range, probe) as ReceivedHeaderResponse).header.revision
+            pending.sentRevision =
+                (try client.call(.range, probe) as ReceivedHeaderResponse).header.revision
             pending.sentCount = plan.header.doneCount
         }
         (plan.header.sentCount, plan.header.sentRevision) = (
@@ -89,7 +90,8 @@ final class UndoExecution {
                 plan.header.doneRevision = max(plan.header.doneRevision, response.header.revision)
             }
             switch result {
-            case .success(let response) where response.succeeded: plan.header.written.add(step.action)
+            case .success(let response) where response.succeeded:
+                plan.header.written.add(step.action)
             case .success(let response) where hasResult(step, response): matching.append(step)
             case .success: skip(step, because: .changed)
             case .failure(.refused(EtcdError.leaseNotFound.status)) where step.lease != 0:

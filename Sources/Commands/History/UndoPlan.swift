@@ -26,7 +26,8 @@ final class UndoPlan {
     /// Creates an empty plan in an anonymous temporary file.
     init() throws(CommandError) {
         path = "the plan"
-        connection = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath).openConnection()
+        connection = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath)
+            .openConnection()
         try storing { () throws(StorageError) in
             try connection.execute(
                 """
@@ -48,7 +49,9 @@ final class UndoPlan {
             throw .refused("\(path) is not a file: name the plan file that martlet undo printed")
         }
         self.path = path
-        connection = try withFileErrors(path) { () throws(StorageError) in try Connection(path: path) }
+        connection = try withFileErrors(path) { () throws(StorageError) in
+            try Connection(path: path)
+        }
         try lock()
         header = try storing { () throws(StorageError) in
             let row = connection.statement("SELECT checksum, message FROM header")

@@ -53,9 +53,11 @@ extension UndoPlanner {
             !steps.isEmpty
         {
             let requests = steps.map { step in RangeRequest.with { $0.key = step.key }.encoded() }
-            let responses = try EndpointFlags.withClientErrors { () throws(ClientError) -> [ReceivedRangeResponse] in
-                let results: [Result<ReceivedRangeResponse, ClientError>] = try client.attemptPipelined(
-                    .range, requests)
+            let responses = try EndpointFlags.withClientErrors {
+                () throws(ClientError) -> [ReceivedRangeResponse] in
+                let results: [Result<ReceivedRangeResponse, ClientError>] =
+                    try client.attemptPipelined(
+                        .range, requests)
                 return try results.map { (result) throws(ClientError) in try result.get() }
             }
             for (step, response) in zip(steps, responses) { try body(step, response.kvs.first) }

@@ -24,7 +24,9 @@ struct ClusterCA {
 
     /// Reads a CA, whether or not it has expired.
     init(certificateFile: String, keyFile: String) throws(CommandError) {
-        let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey(in: keyFile) }
+        let key = try withCertificateErrors { () throws(TransportError) in
+            try PrivateKey(in: keyFile)
+        }
         let all = try withCertificateErrors { () throws(TransportError) in
             try Certificate.all(in: certificateFile)
         }
@@ -49,7 +51,8 @@ struct ClusterCA {
         let request = CertificateRequest(
             commonName: name, purpose: .ca, days: days + extraValidityDays,
             backdatedSeconds: backdatedSeconds)
-        return try withCertificateErrors { () throws(TransportError) in try request.issue(for: key) }
+        return try withCertificateErrors { () throws(TransportError) in try request.issue(for: key)
+        }
     }
 
     /// Whether the CA is valid now and for at least `days` more days.
@@ -75,7 +78,9 @@ struct ClusterCA {
 }
 
 /// Runs `body`, and converts a `TransportError` to an `CommandError`.
-func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError) -> Result {
+func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError)
+    -> Result
+{
     do throws(TransportError) {
         return try body()
     } catch {

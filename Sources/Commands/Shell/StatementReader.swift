@@ -23,7 +23,8 @@ struct StatementReader {
             return isCommand ? Self.statements(in: line) : []
         }
         pending += line + "\n"
-        return Query.isComplete(pending) || text.isEmpty && Query.endsAtStatementBoundary(pending) ? finish() : []
+        return Query.isComplete(pending) || text.isEmpty && Query.endsAtStatementBoundary(pending)
+            ? finish() : []
     }
 
     /// Like `add(_:)`, but a line that starts a new statement also ends the pending one, even without a semicolon.

@@ -41,7 +41,9 @@ package struct DeferredLengths {
     /// Returns the complete encoding and resets the encoder.
     ///
     /// - Parameter writePrefix: writes fields that are known late, such as a header, before all other fields.
-    package mutating func take(prepending writePrefix: (inout ProtoWriter) -> Void = { _ in }) -> [UInt8] {
+    package mutating func take(prepending writePrefix: (inout ProtoWriter) -> Void = { _ in })
+        -> [UInt8]
+    {
         precondition(openMessages.isEmpty, "\(openMessages.count) messages are open")
         var output = ProtoWriter(capacity: count + WireLimits.insertedBytesExpected)
         writePrefix(&output)

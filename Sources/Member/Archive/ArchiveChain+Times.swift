@@ -46,7 +46,8 @@ extension ArchiveChain {
             lookup.labeled = max(1, try bounds(atLabel: second, in: store)?.earliest ?? 1)
         }
         guard high.latest == nil else { return TimeLookupResult(lookup: lookup, isAfterEnd: false) }
-        return TimeLookupResult(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
+        return TimeLookupResult(
+            lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
     }
 
     /// Widens a range of labels until neither bound is a second that occurred twice because the clock jumped back.

@@ -69,8 +69,9 @@ package struct ArchiveMonitor: Sendable {
         known.rpoMilliseconds = rpoMilliseconds
     }
 
-    private func freshReports(_ now: Tick) -> [(member: UInt64, progress: ArchiveProgress, received: Tick)]
-    {
+    private func freshReports(_ now: Tick) -> [(
+        member: UInt64, progress: ArchiveProgress, received: Tick
+    )] {
         reports.filter { now.since($0.received) <= Self.freshMilliseconds }
     }
 

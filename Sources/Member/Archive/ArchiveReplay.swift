@@ -64,7 +64,9 @@ package final class ArchiveReplay {
             try applyNext()
         }
         guard pages.databaseHash() == base.end.hash, manifest.pageCount > 0 else {
-            if lastReadIndex < base.end.index { throw chain.missingSegment(after: lastReadIndex, in: store) }
+            if lastReadIndex < base.end.index {
+                throw chain.missingSegment(after: lastReadIndex, in: store)
+            }
             throw .corrupt(
                 file: store.location + chain.name.path + BaseName.folder + base.text,
                 reason: "its pages do not have the hash that the cluster had")
@@ -103,7 +105,9 @@ package final class ArchiveReplay {
             batch.append(entry)
             batchSummary = summary
         }
-        return batchSummary.map { PendingBatch(header: $0.header, second: batch[batch.count - 1].second) }
+        return batchSummary.map {
+            PendingBatch(header: $0.header, second: batch[batch.count - 1].second)
+        }
     }
 
     private func takeEntry() throws(ArchiveError) -> ArchivedEntry? {
@@ -123,7 +127,8 @@ package final class ArchiveReplay {
             segment = next
             guard !chain.isContradicted(next) else {
                 throw corruption(
-                    "another file has other changes for entry \(next.end.index)\(Self.twoWritersHint)")
+                    "another file has other changes for entry \(next.end.index)\(Self.twoWritersHint)"
+                )
             }
             logBytes += next.byteCount
         }

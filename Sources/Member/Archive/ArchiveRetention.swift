@@ -87,7 +87,9 @@ struct ArchiveRetention {
                 if ArchiveBug.retentionByWallClock.isPlanted { seconds = end.second - base.since }
             #endif
             let next = chain.bases.dropFirst(position + 1).first
-            if seconds >= retentionSeconds, try isComplete(base, manifest, of: chain.name, next: next) {
+            if seconds >= retentionSeconds,
+                try isComplete(base, manifest, of: chain.name, next: next)
+            {
                 return base
             }
         }
@@ -150,12 +152,13 @@ struct ArchiveRetention {
         return try matchingPaths(BaseName.folder, below: start) { BaseName($0) != nil }
             + matchingPaths(PartName.folder, below: start) { PartName($0) != nil }
             + matchingPaths(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
-            + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) }) { name in
-                // Keep a jump that still affects times at or after the base.
-                guard var jump = ClockJump(name: name) else { return false }
-                jump.isRetracted = false
-                return base.map { !jump.affects($0.since) } ?? true
-            }
+            + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) })
+        { name in
+            // Keep a jump that still affects times at or after the base.
+            guard var jump = ClockJump(name: name) else { return false }
+            jump.isRetracted = false
+            return base.map { !jump.affects($0.since) } ?? true
+        }
     }
 
     /// The name that an unfinished file, NAME.WRITER.part, would have had.

@@ -132,7 +132,8 @@ extension Archiver {
         return true
     }
 
-    private func finish(_ upload: BaseUpload, at context: StepContext) throws(ArchiveError) -> Bool {
+    private func finish(_ upload: BaseUpload, at context: StepContext) throws(ArchiveError) -> Bool
+    {
         guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
@@ -150,7 +151,8 @@ extension Archiver {
         (upload.manifest.age, upload.manifest.rpoMilliseconds) = (age, settings.rpoMilliseconds)
         upload.manifest.isClockInDoubt = !label.isExact && trustedSecond == nil
         let name = try upload.finish(
-            logEnd: tail.end.index, second: label.second, since: firstRestorableSecond(at: context), in: store)
+            logEnd: tail.end.index, second: label.second, since: firstRestorableSecond(at: context),
+            in: store)
         chain?.upload = nil
         chain?.base = name
         ownEnd = (tail.chain, tail.end)

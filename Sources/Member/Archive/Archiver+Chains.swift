@@ -55,7 +55,8 @@ extension Archiver {
                 let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
                 let since = context.hasLeader ? aheadSince ?? context.now : context.now
                 aheadSince = since
-                guard context.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds else {
+                guard context.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds
+                else {
                     return
                 }
                 gap = gap ?? (end.revision, true)
@@ -205,7 +206,9 @@ extension Archiver {
         guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
             return true
         }
-        let conflicts = (chains.conflictingChains(of: own) + chains.unrelatedChains(to: own.name.timeline)).map(\.name)
+        let conflicts =
+            (chains.conflictingChains(of: own) + chains.unrelatedChains(to: own.name.timeline)).map(
+                \.name)
         if !conflicts.isEmpty, chain?.hasConflict == false { report(.conflict(conflicts)) }
         chain?.hasConflict = !conflicts.isEmpty
         let successors = chains.filter { $0.supersedes(own) }

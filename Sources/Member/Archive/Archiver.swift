@@ -240,7 +240,8 @@ package final class Archiver {
             // Write at once if an operator is waiting for a check or a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
-                isUrgent || isRequested || isContiguous == false || chain?.upload?.hasAllParts == true
+                isUrgent || isRequested || isContiguous == false
+                || chain?.upload?.hasAllParts == true
             guard isFull || isAwaited || context.now.since(since) >= settings.bufferMilliseconds
             else {
                 return false

@@ -57,7 +57,8 @@ extension Method {
         case .alarm: AccessRule(requirement: .alarm, stage: .onExecution)
         case .status: AccessRule(requirement: .user, stage: .onArrivalAndReading)
         case .report: AccessRule(requirement: .user, stage: .onArrival)
-        case .hash, .hashKV, .snapshot, .query: AccessRule(requirement: .root, stage: .onArrivalAndReading)
+        case .hash, .hashKV, .snapshot, .query:
+            AccessRule(requirement: .root, stage: .onArrivalAndReading)
         case .defragment, .moveLeader, .downgrade: AccessRule(requirement: .root, stage: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:
@@ -65,7 +66,8 @@ extension Method {
         case .userList, .roleList: AccessRule(requirement: .root, stage: .onReading)
         case .userGet, .roleGet: AccessRule(requirement: .rootOrOwn, stage: .onReading)
         case .authStatus, .authenticate: AccessRule(requirement: .nothing, stage: .onArrival)
-        case .healthCheck, .healthWatch, .healthList: AccessRule(requirement: .nothing, stage: .onArrival)
+        case .healthCheck, .healthWatch, .healthList:
+            AccessRule(requirement: .nothing, stage: .onArrival)
         // These are built from other RPCs, each of which is checked with the caller's credentials.
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             AccessRule(requirement: .nothing, stage: .onArrival)

@@ -56,7 +56,9 @@ package final class PasswordCache: Sendable {
     package func add(_ digest: [UInt8], now: Tick) {
         state.withLock { state in
             state.expiries.set(Self.expiry(from: now), for: digest)
-            if state.expiries.count > AuthLimits.cachedPasswordsMax, let first = state.expiries.first {
+            if state.expiries.count > AuthLimits.cachedPasswordsMax,
+                let first = state.expiries.first
+            {
                 state.expiries.remove(first.digest)
             }
         }

@@ -22,7 +22,9 @@ package struct BootstrapParticipant: Sendable {
     package var peerResponses: [ParticipantResponse]?
 
     package init(name: String, peerURLs: [String], processNonce: UInt64, hasLostData: Bool) {
-        (self.name, self.peerURLs, self.processNonce, self.hasLostData) = (name, peerURLs, processNonce, hasLostData)
+        (self.name, self.peerURLs, self.processNonce, self.hasLostData) = (
+            name, peerURLs, processNonce, hasLostData
+        )
     }
 
     /// The response to a probe.
@@ -48,7 +50,9 @@ package struct BootstrapParticipant: Sendable {
             return "\(name) has restarted in the meantime: try again"
         }
         guard
-            proposal.members.contains(where: { $0.name == name && Set($0.peerURLs) == Set(peerURLs) })
+            proposal.members.contains(where: {
+                $0.name == name && Set($0.peerURLs) == Set(peerURLs)
+            })
         else { return "\(name) at \(peerURLs.joined(separator: ",")) is not an initial member" }
         if let refusal = refusalFromPeerResponses(of: proposal) { return refusal }
         self.proposal = proposal
@@ -145,7 +149,8 @@ package enum BootstrapStep: Equatable, Sendable {
         let initialMembers = known.map { participant in
             WireMember.with {
                 $0.id = ClusterIdentity.memberID(
-                    peerURLs: participant.peerURLs.compactMap { EndpointURL(valid: $0) }, token: token)
+                    peerURLs: participant.peerURLs.compactMap { EndpointURL(valid: $0) },
+                    token: token)
                 ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs)
             }
         }
@@ -163,7 +168,9 @@ package enum BootstrapStep: Equatable, Sendable {
             waiting.map { index in
                 Assignment(
                     index: index,
-                    proposal: .with { ($0.sessionID, $0.members) = (known[index].sessionID, initialMembers) })
+                    proposal: .with {
+                        ($0.sessionID, $0.members) = (known[index].sessionID, initialMembers)
+                    })
             })
     }
 }

@@ -54,7 +54,8 @@ package enum BootstrapVerdict: Equatable {
     /// - Parameters:
     ///   - verdicts: one for each other initial member; none may be a refusal.
     ///   - needsAll: whether every initial member must respond unless the cluster already exists.
-    package static func allowsVoting(_ verdicts: [BootstrapVerdict], needsAll: Bool = false) -> Bool {
+    package static func allowsVoting(_ verdicts: [BootstrapVerdict], needsAll: Bool = false) -> Bool
+    {
         if verdicts.contains(.admits) { return true }
         if verdicts.contains(.running) { return false }
         guard !needsAll else { return !verdicts.contains(.none) }

@@ -27,7 +27,8 @@ package struct ClusterSearch: Sendable {
         let hasData = try isOwned ? true : directory.hasData()
         guard wasRemoved || !hasData else { return nil }
         let hasLostData = try wasRemoved ? true : directory.wasRefused()
-        participant = BootstrapParticipant(name: name, peerURLs: peerURLs, processNonce: processNonce, hasLostData: hasLostData)
+        participant = BootstrapParticipant(
+            name: name, peerURLs: peerURLs, processNonce: processNonce, hasLostData: hasLostData)
         self.directory = directory
     }
 
@@ -44,7 +45,8 @@ package struct ClusterSearch: Sendable {
         guard failure == nil else { return "the disk of \(participant.name) has failed" }
         let isRepeated = participant.proposal == proposal
         if let refusal = participant.accept(proposal) { return refusal }
-        guard !isRepeated, let own = proposal.members.first(where: { $0.name == participant.name }) else {
+        guard !isRepeated, let own = proposal.members.first(where: { $0.name == participant.name })
+        else {
             return nil
         }
         return bootstrap(with: proposal.members, as: own.id)
@@ -81,7 +83,8 @@ package struct ClusterSearch: Sendable {
     ///
     /// - Parameter errors: why there was no response, by address.
     package mutating func evaluate(
-        at probes: [(address: String, response: ParticipantResponse?)], errors: [String: String] = [:]
+        at probes: [(address: String, response: ParticipantResponse?)],
+        errors: [String: String] = [:]
     ) -> ProbeResult {
         var result = ProbeResult()
         var others: [ParticipantResponse] = []
@@ -90,7 +93,8 @@ package struct ClusterSearch: Sendable {
                 result.reasons.append(errors[address] ?? "\(address) does not respond")
                 continue
             }
-            let isOther = response.sessionID != participant.processNonce || response.state == .running
+            let isOther =
+                response.sessionID != participant.processNonce || response.state == .running
             if isOther { others.append(response) }
             switch response.state {
             case .running: result.running.append(index)
@@ -109,7 +113,9 @@ package struct ClusterSearch: Sendable {
         #if SIMULATION
             if ServerBug.foundsAlone.isPlanted, others.isEmpty {
                 let own = WireMember.with {
-                    ($0.id, $0.name, $0.peerURLs) = (participant.processNonce, participant.name, participant.peerURLs)
+                    ($0.id, $0.name, $0.peerURLs) = (
+                        participant.processNonce, participant.name, participant.peerURLs
+                    )
                 }
                 _ = accept(.with { ($0.sessionID, $0.members) = (participant.processNonce, [own]) })
             }

@@ -39,8 +39,7 @@ package struct JoinGate: Sendable {
     }
 
     /// Returns the reason for refusing a request; nil if the request is authenticated.
-    package func refusal(_ request: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String?
-    {
+    package func refusal(_ request: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String? {
         switch key {
         case .closed:
             return
@@ -50,7 +49,8 @@ package struct JoinGate: Sendable {
             let challenge = request.challenge.array
             guard challenge.count == 8 + SecretDigest.byteCount,
                 Self.constantTimeEquals(
-                    SecretDigest.of(Array(challenge.prefix(8)), key: challengeKey), challenge.dropFirst(8)),
+                    SecretDigest.of(Array(challenge.prefix(8)), key: challengeKey),
+                    challenge.dropFirst(8)),
                 challenge.prefix(8).reduce(0, { $0 << 8 | UInt64($1) }) >= now.milliseconds,
                 Self.constantTimeEquals(
                     Self.proof(of: request, kind, secret), request.proof.array[...])

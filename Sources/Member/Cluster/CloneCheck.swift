@@ -22,7 +22,9 @@ struct CloneCheck {
         #endif
         let id = hello.from.idText
         let isListed = listedURLs.contains(hello.url)
-        if let connectedFrom, hello.history.hasNoInboundPeer || !isListed && hello.url != connectedFrom {
+        if let connectedFrom,
+            hello.history.hasNoInboundPeer || !isListed && hello.url != connectedFrom
+        {
             return
                 "member \(id) is connected already, from \(connectedFrom): if this process runs on a copy of its "
                 + "data directory, stop it"

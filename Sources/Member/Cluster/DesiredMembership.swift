@@ -75,12 +75,14 @@ package struct DesiredMembership: Sendable {
         // eventually stop whether removed or not, so do not wait unless the remaining voters are a majority.
         let nextToRemove = surplus.map(\.id)
         let staying = members.filter { !nextToRemove.contains($0.id) }
-        let isMajorityStaying = staying.count { $0.role == .voter } > surplus.count { $0.role == .voter }
+        let isMajorityStaying =
+            staying.count { $0.role == .voter } > surplus.count { $0.role == .voter }
         guard isMajorityStaying else { return next }
         let responsiveStaying = staying.filter { responsive.contains($0.id) }
         let isGrowing =
             responsiveStaying.contains { $0.role == .joining }
-            || nextToPromote(among: responsiveStaying.filter { $0.role == .learner }.map(\.id)) != nil
+            || nextToPromote(among: responsiveStaying.filter { $0.role == .learner }.map(\.id))
+                != nil
         return isGrowing ? nil : next
     }
 

@@ -34,7 +34,9 @@ package enum ForwardFrames {
 
     /// Decompresses a `compressedRequests` frame into an encoded request list.
     package static func expand(_ payload: [UInt8]) throws(WireError) -> [UInt8] {
-        guard let list = CompressedBlock.decompress(payload, bytesMax: requestBytesMax + frameBytesMax)
+        guard
+            let list = CompressedBlock.decompress(
+                payload, bytesMax: requestBytesMax + frameBytesMax)
         else { throw .unknownKind(UInt64(PeerFrame.compressedRequests.rawValue)) }
         return list
     }
@@ -112,7 +114,9 @@ package final class ResponseAssembler {
 
     /// Appends a part; throws if the total exceeds `ForwardFrames.responseBytesMax`.
     package func add(_ part: [UInt8]) throws(WireError) {
-        guard bytes.count + part.count <= ForwardFrames.responseBytesMax else { throw .tooManyItems }
+        guard bytes.count + part.count <= ForwardFrames.responseBytesMax else {
+            throw .tooManyItems
+        }
         bytes += part
     }
 

@@ -75,7 +75,8 @@ package final class PeerDirectory {
         let isInitialMember = !stored.initialMembers.isEmpty
         self.init(
             stored.initialMembers + stored.peers, ownID: stored.identity.memberID,
-            isBootstrapping: isInitialMember && store.isBlank, isUndecided: isInitialMember && store.isUndecided,
+            isBootstrapping: isInitialMember && store.isBlank,
+            isUndecided: isInitialMember && store.isUndecided,
             status: status)
         (initialMemberCount, beganEmpty) = (stored.initialMembers.count, store.isUndecided)
         (ownURLs, self.migrationState) = (urls, migrationState)
@@ -94,7 +95,9 @@ package final class PeerDirectory {
     /// The peers to dial: current members, seed members and provisional peers.
     package var reachable: [MemberRow] {
         var found = rows
-        for row in seedMembers where !found.contains(where: { $0.id == row.id }) { found.append(row) }
+        for row in seedMembers where !found.contains(where: { $0.id == row.id }) {
+            found.append(row)
+        }
         for row in provisionalPeers {
             if let index = found.firstIndex(where: { $0.id == row.id }) {
                 found[index].peerURLs += row.peerURLs
@@ -128,7 +131,8 @@ package final class PeerDirectory {
 
     /// Checks any peer's hello, before its IDs are validated; returns new evidence that the local data is superseded.
     package func detectSupersession(
-        _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil, by identity: Identity
+        _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil,
+        by identity: Identity
     ) -> Supersession? {
         if hello.clusterID == identity.clusterID, hello.to == ownID {
             status.isUnreached = false
@@ -156,7 +160,8 @@ package final class PeerDirectory {
     private func localState(_ identity: Identity) -> Supersession.LocalState {
         Supersession.LocalState(
             identity: identity, members: rows, removed: removed,
-            isSoleInitialMember: initialMemberCount == 1 || migratedAsSingleNode, beganEmpty: beganEmpty,
+            isSoleInitialMember: initialMemberCount == 1 || migratedAsSingleNode,
+            beganEmpty: beganEmpty,
             incarnation: status.incarnation,
             leadsAsSoleVoter: isKnown && status.readsLocally && !status.hasLocalCorruption)
     }
@@ -188,7 +193,8 @@ package final class PeerDirectory {
     }
 
     /// The response to a member that starts without data (K10); nil if this member has no reliable information.
-    package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse? {
+    package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse?
+    {
         let hasTakenPart = participants.contains(request.memberID)
         // An outdated member table may omit a member, or list it as unstarted although it ran and then lost its disk.
         let mayRespond = seedMembers.isEmpty && (isKnown || isBootstrapping || isUndecided)

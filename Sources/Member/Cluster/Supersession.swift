@@ -66,7 +66,9 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         if hello.clusterID != local.identity.clusterID {
             // If this process started with data, the local store may be the real one and the other cluster the
             // accident.
-            guard local.hasAlwaysBeenSingleNode, local.beganEmpty, hello.to == local.identity.memberID else {
+            guard local.hasAlwaysBeenSingleNode, local.beganEmpty,
+                hello.to == local.identity.memberID
+            else {
                 return nil
             }
             evidence = .otherCluster(hello.clusterID)
@@ -75,7 +77,9 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             evidence = .forgottenMember
         } else {
             let areBothKnown = theirs != 0 && local.incarnation != 0
-            guard local.hasAlwaysBeenSingleNode, areBothKnown || local.beganEmpty else { return nil }
+            guard local.hasAlwaysBeenSingleNode, areBothKnown || local.beganEmpty else {
+                return nil
+            }
             evidence = .otherIncarnation
         }
         (member, url) = (hello.from, hello.url)

@@ -153,7 +153,8 @@ package struct LogDirectory {
         let defaultPath = Self.defaultPath(directory)
         let new = Self.newMark()
         do throws(DiskError) {
-            try disk.replace(defaultPath, with: LogMark(marks: old.marks + [new], location: path).text)
+            try disk.replace(
+                defaultPath, with: LogMark(marks: old.marks + [new], location: path).text)
             try disk.replace(ownerPath, with: LogMark(marks: [new], location: directory).text)
             try disk.replace(defaultPath, with: LogMark(marks: [new], location: path).text)
         } catch .full {
@@ -182,7 +183,9 @@ package struct LogDirectory {
     /// Whether a data directory has no log, here or elsewhere.
     static func isEmpty(of directory: String, _ disk: any Disk) throws(StorageError) -> Bool {
         let defaultPath = defaultPath(directory)
-        if let mark = try LogMark.read(defaultPath, disk) { return try !holdsLog(mark.location, disk) }
+        if let mark = try LogMark.read(defaultPath, disk) {
+            return try !holdsLog(mark.location, disk)
+        }
         return try onDisk { () throws(DiskError) in
             guard try disk.exists(defaultPath) else { return true }
             // The log directory may be a mount point.

@@ -40,7 +40,9 @@ package enum StopStep {
     package static var order: [StopStep] {
         #if SIMULATION
             if ServerBug.logSealedFirst.isPlanted {
-                return [.transferLeadership, .endCalls, .endTurns, .disconnect, .sealLog, .checkpoint]
+                return [
+                    .transferLeadership, .endCalls, .endTurns, .disconnect, .sealLog, .checkpoint,
+                ]
             }
         #endif
         return [.transferLeadership, .endCalls, .endTurns, .disconnect, .checkpoint, .sealLog]

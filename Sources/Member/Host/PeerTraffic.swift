@@ -19,7 +19,9 @@ package struct PeerTraffic {
         messages.append(message)
     }
 
-    package var isEmpty: Bool { messages.isEmpty && requests.isEmpty && responses.isEmpty && !disconnectsAfterward }
+    package var isEmpty: Bool {
+        messages.isEmpty && requests.isEmpty && responses.isEmpty && !disconnectsAfterward
+    }
 
     package mutating func removeAll() {
         messages.removeAll(keepingCapacity: true)

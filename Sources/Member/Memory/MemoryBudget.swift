@@ -99,7 +99,9 @@ package struct MemoryBudget: Equatable, Sendable {
     var replicationWindowBytes: Int { share(64, atMost: 16 << 20) }
 
     /// The limit on requests that a follower has forwarded and that have no response yet.
-    var forwardWindowBytes: Int { share(128, atMost: ReplicaLimits.forwardedUnacknowledgedBytesMax) }
+    var forwardWindowBytes: Int {
+        share(128, atMost: ReplicaLimits.forwardedUnacknowledgedBytesMax)
+    }
 
     /// The size of responses queued for one event loop or follower above which large responses are dropped.
     package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.responseBytesMax) }

@@ -68,7 +68,8 @@ extension Replica {
         else { return false }
         if isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
         let electionTimeout = settings.electionTimeoutMilliseconds
-        let decision = role.followerState?.oversized?.decide(now: now, electionTimeout: electionTimeout)
+        let decision = role.followerState?.oversized?.decide(
+            now: now, electionTimeout: electionTimeout)
         if decision == .fetchSnapshot {
             output.fetchSnapshot(from: message.from.rawValue, reaching: entry.index.rawValue)
         }

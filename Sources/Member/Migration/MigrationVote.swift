@@ -133,12 +133,17 @@ package struct MigrationVote: Sendable {
         guard response.finalDigest.isEmpty else {
             // A peer that does not know its image's source may report even the log that it was built from as newer.
             let isHeld =
-                response.rejection == .ownPagesOutdated && response.finalDigest == state.image?.digest
-            if response.rejection == .none || isHeld { complete(response.finalDigest, response.source) }
+                response.rejection == .ownPagesOutdated
+                && response.finalDigest == state.image?.digest
+            if response.rejection == .none || isHeld {
+                complete(response.finalDigest, response.source)
+            }
             return
         }
         guard response.isGranted else {
-            if response.ballot > state.ballot, phase != .preCandidate { becomePreCandidate(at: now) }
+            if response.ballot > state.ballot, phase != .preCandidate {
+                becomePreCandidate(at: now)
+            }
             return
         }
         guard isCounted(response.from) else { return }

@@ -21,7 +21,9 @@ extension ChangesResponse {
         restoredRevision = try meta.value(.parentRevision) ?? 0
         earlierRestoredRevision = try meta.value(.earlierRestoredRevision) ?? 0
         let record = try ArchiveRecord(storedOn: reader.connection)
-        (timeline, archive, rollbackSecond) = (record.timeline, record.location, record.rollbackSecond)
+        (timeline, archive, rollbackSecond) = (
+            record.timeline, record.location, record.rollbackSecond
+        )
         if request.second != 0 {
             let found = try times.lookUp(min(max(request.second, 0), 1 << 48))
             (earliest, latest) = (found.revisions.lowerBound, found.revisions.upperBound)

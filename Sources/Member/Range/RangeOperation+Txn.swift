@@ -11,7 +11,8 @@ extension RangeOperation {
     ///   - newest: The revision that equals the newest state, which is cheaper to read; nil once the transaction wrote.
     ///   - responseBytes: The size of the transaction's response so far.
     package static func inTxn(
-        _ request: RangeRequest, in view: TxnView, headerRevision: Int64, newest: Int64?, responseBytes: Int
+        _ request: RangeRequest, in view: TxnView, headerRevision: Int64, newest: Int64?,
+        responseBytes: Int
     ) throws(RequestFailure) -> [UInt8] {
         if !request.rangeEnd.isEmpty { try view.allowance.admitScan() }
         let isNewest = request.revision <= 0 || request.revision == newest

@@ -214,7 +214,9 @@ package final class EtcdExporter {
         let revision = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), revision))
         // If this key is missing, etcd resumes the pending compaction at startup.
-        if try !compactor.isPending() { entries.append((Array("finishedCompactRev".utf8), revision)) }
+        if try !compactor.isPending() {
+            entries.append((Array("finishedCompactRev".utf8), revision))
+        }
         return entries
     }
 

@@ -18,7 +18,9 @@ struct PendingSaves {
         /// When this leader first saw that the other members had persisted these entries on a quorum without it.
         fileprivate var persistedByOthersAt: Tick?
 
-        init(ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, requestedAt: Tick) {
+        init(
+            ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, requestedAt: Tick
+        ) {
             (self.ticket, self.number, self.last) = (ticket, number, last)
             (self.byteCount, self.requestedAt) = (byteCount, requestedAt)
         }
@@ -61,7 +63,9 @@ struct PendingSaves {
 
     /// Moves the request time of a long turn's saves to its end, so that the turn does not count as disk latency.
     mutating func compensateForStall(from began: Tick, to now: Tick) {
-        for index in saves.indices where saves[index].requestedAt == began { saves[index].requestedAt = now }
+        for index in saves.indices where saves[index].requestedAt == began {
+            saves[index].requestedAt = now
+        }
     }
 
     /// Whether the local disk is much slower than the other members' disks at persisting the oldest save.
@@ -76,7 +80,8 @@ struct PendingSaves {
             guard isHeldByOthers(saves[index].last) else { break }
             saves[index].persistedByOthersAt = now
         }
-        guard let oldest = saves.first, let done = oldest.persistedByOthersAt, isHeldByOthers(oldest.last)
+        guard let oldest = saves.first, let done = oldest.persistedByOthersAt,
+            isHeldByOthers(oldest.last)
         else { return false }
         return now.since(done) > tolerance + done.since(oldest.requestedAt)
     }

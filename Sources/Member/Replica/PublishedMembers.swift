@@ -47,7 +47,9 @@ struct PublishedMembers {
     // MARK: the member table
 
     /// The promotions and removals that automatic membership calls for.
-    var desiredMembership: DesiredMembership { DesiredMembership(members: rows, declared: declared) }
+    var desiredMembership: DesiredMembership {
+        DesiredMembership(members: rows, declared: declared)
+    }
 
     /// Stores the newly published table; returns true the first time that it shows this member as removed.
     mutating func update(

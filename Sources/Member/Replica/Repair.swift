@@ -68,7 +68,8 @@ struct Repair {
     ///
     /// - Parameter remaining: further corrupt pages that were found and not repaired.
     mutating func markRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) -> Bool {
-        guard let corruption, case .pages(let all) = corruption.merged(with: .pages(remaining)) else {
+        guard let corruption, case .pages(let all) = corruption.merged(with: .pages(remaining))
+        else {
             return false
         }
         let bad = all.filter { !pages.contains($0) }

@@ -107,7 +107,9 @@ extension Replica {
         status.committed = node.commit.rawValue
         tip?.executor.leases.committedIndex = last.index.rawValue
         publishStatus()
-        for loop in status.takePublishWaiters(publication.loops) { output.post(.published, to: loop) }
+        for loop in status.takePublishWaiters(publication.loops) {
+            output.post(.published, to: loop)
+        }
     }
 
     /// Shares the published state with other threads through `status`.

@@ -194,7 +194,8 @@ extension Replica {
         if executor.workInBatch >= ReplicaLimits.changesPerHeartbeat { executor.sendHeartbeats() }
         let header = executor.stateHeader
         let maySplit =
-            min(header.format, pages.tipState.header.format) > .plain && !executor.memberRegistry.hasChanged
+            min(header.format, pages.tipState.header.format) > .plain
+            && !executor.memberRegistry.hasChanged
         let split = PageStore.Split(
             partBytes: min(
                 log.payloadBytesMax / 2, settings.partBytesMax,
@@ -226,7 +227,8 @@ extension Replica {
         defer { if let operation { output.note(.executed(operation, succeeded: succeeded)) } }
         do throws(RequestFailure) {
             let bytes = try executor.execute(
-                request.body, by: request.principal, respondingAs: member(respondingTo: request.origin),
+                request.body, by: request.principal,
+                respondingAs: member(respondingTo: request.origin),
                 isRetry: request.isRetry)
             succeeded = true
             executor.noteResponse(byteCount: bytes.count)
@@ -274,7 +276,8 @@ extension Replica {
                 index: last, term: first.term.rawValue,
                 byteCount: payloads.reduce(0) { $0 + $1.count }, responses: responses,
                 events: executor.takeEvents(), header: executor.stateHeader,
-                changesMembers: executor.memberRegistry.hasChanged, operations: executor.takeOperations(),
+                changesMembers: executor.memberRegistry.hasChanged,
+                operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
                 callCount: responses.count(where: { $0.origin.isCall }), pageBytes: pageBytes))
         #if SIMULATION

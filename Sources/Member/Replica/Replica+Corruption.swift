@@ -42,7 +42,9 @@ extension Replica {
         guard let corruption = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
         else { return }
         guard !isOnlyMember else { return background.raiseCorrupt() }
-        if node.role == .leader { transferLeadershipToBest(reason: "this member's database is corrupt") }
+        if node.role == .leader {
+            transferLeadershipToBest(reason: "this member's database is corrupt")
+        }
         // Repair even while leading: the next leader may be corrupt too, and transfer leadership back.
         guard let other = repair.source(among: repairSources) else { return }
         if output.repair(corruption, from: other) { repair.noteAttempt() }

@@ -87,7 +87,9 @@ extension Replica {
     }
 
     /// Postpones a read to a later turn; does nothing on a follower, which sends no entries.
-    private func deferRead(_ request: EntriesRequest) { role.leadership?.deferredReads.wait(request) }
+    private func deferRead(_ request: EntriesRequest) {
+        role.leadership?.deferredReads.wait(request)
+    }
 
     /// Reads entries from the log on disk; nil if they are not saved yet, already released or unreadable.
     ///

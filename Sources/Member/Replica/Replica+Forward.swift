@@ -31,9 +31,11 @@ extension Replica {
             guard request.expires > now else { return drop(request) }
             var request = request
             request.sent = SenderState(term: node.term.rawValue)
-            var forwarded = forwards.add(request, leader: leader.rawValue, bypassesWindow: bypassesWindow)
+            var forwarded = forwards.add(
+                request, leader: leader.rawValue, bypassesWindow: bypassesWindow)
             forwarded.sent = SenderState(
-                term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToReport(node) : 0)
+                term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToReport(node) : 0
+            )
             requests.append(forwarded)
         }
         while let next = backlog.first, forwards.admits(next) {

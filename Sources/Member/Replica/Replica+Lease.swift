@@ -71,7 +71,9 @@ extension Replica {
             guard writer.count <= bytesMax else { throw .refused(.responseTooLarge) }
         case .leaseLeases:
             // Sorting a million leases takes long enough to trigger an election.
-            if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.sendHeartbeats() }
+            if executor.leases.count >= ReplicaLimits.changesPerBatchMax {
+                executor.sendHeartbeats()
+            }
             writer.leaseLeasesResponse(
                 header, ids: executor.leases.bySoonestExpiry().map { $0.id })
         default: preconditionFailure("\(request.body) is no question about leases")
@@ -124,7 +126,9 @@ extension Replica {
     private func respondLeaseExpired(_ id: Int64, to origin: RequestOrigin) {
         let ended = ProposedBatch.Response(
             to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
-        if tip?.executor.leases[id] != nil { return background.expireNow(id, respondingWith: ended) }
+        if tip?.executor.leases[id] != nil {
+            return background.expireNow(id, respondingWith: ended)
+        }
         respond([ended])
     }
 
@@ -174,7 +178,8 @@ extension Replica {
     ///   - entry: the last entry that the responses depend on; nil for all entries in flight.
     ///   - isConfirmed: whether the request itself has already confirmed leadership.
     func respond(
-        _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil, isConfirmed: Bool = false
+        _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil,
+        isConfirmed: Bool = false
     ) {
         let entry = entry ?? inFlight.indexes?.upperBound ?? 0
         guard status.readsLocally || isConfirmed else {

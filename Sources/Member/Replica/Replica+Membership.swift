@@ -120,7 +120,8 @@ extension Replica {
                     id: row.id,
                     contact: publishedMembers.contact(
                         with: row.id, isResponsive: progress?.isActive ?? false, now: now),
-                    match: progress?.match.rawValue ?? 0, format: publishedMembers.format(of: row.id)))
+                    match: progress?.match.rawValue ?? 0,
+                    format: publishedMembers.format(of: row.id)))
         }
         return view
     }
@@ -176,7 +177,10 @@ extension Replica {
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }
         let learners = ready.filter { $0.role == .learner }.map(\.id)
-        guard let next = joining?.id ?? publishedMembers.desiredMembership.nextToPromote(among: learners) else { return }
+        guard
+            let next = joining?.id
+                ?? publishedMembers.desiredMembership.nextToPromote(among: learners)
+        else { return }
         queue(
             ReplicaRequest(
                 origin: .replica, body: .memberPromote(.with { $0.id = next }), byteCount: 64,

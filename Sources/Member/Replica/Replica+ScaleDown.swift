@@ -15,7 +15,8 @@ extension Replica {
         let others = publishedMembers.rows.map(\.id).filter { $0 != own }
         let down = others.filter { view.contact(with: $0) == .none }
         let responsive = others.filter { view.contact(with: $0).isResponsive }
-        var next = publishedMembers.desiredMembership.nextToRemove(down: down, responsive: responsive)
+        var next = publishedMembers.desiredMembership.nextToRemove(
+            down: down, responsive: responsive)
         #if SIMULATION
             if ServerBug.silentRemoved.isPlanted {
                 next = publishedMembers.rows.first { down.contains($0.id) }
@@ -30,7 +31,9 @@ extension Replica {
             row.id == own || view.contact(with: row.id) == .none || view.isCaughtUp(row.id)
         }
         // Require a responsive quorum of the remaining voters, because a host may have failed a moment ago.
-        let isResponsive = { (row: MemberRow) in row.id == own || self.node.isResponsive(MemberID(row.id)) }
+        let isResponsive = { (row: MemberRow) in
+            row.id == own || self.node.isResponsive(MemberID(row.id))
+        }
         guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return }
         guard leaving.id != own else {
             let successor = staying.first { view.contact(with: $0.id) == .steady }

@@ -27,7 +27,8 @@ extension Replica {
     /// until the snapshot is installed.
     func noteSnapshotOffer(reaching index: LogIndex) {
         guard !status.isStalled else { return }
-        role.followerState?.noteSnapshotOffer(reaching: index, isDiskFull: diskSpace.isLocalDiskFull)
+        role.followerState?.noteSnapshotOffer(
+            reaching: index, isDiskFull: diskSpace.isLocalDiskFull)
     }
 
     /// Marks this member as stalled if it lacks committed entries and has applied none for three election timeouts.

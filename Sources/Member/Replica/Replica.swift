@@ -168,7 +168,8 @@ package final class Replica {
         capacity = ClusterCapacity(settings.memory)
         self.status = status
         self.output = output
-        publishedMembers = PublishedMembers(of: settings.identity.memberID, publishing: settings.member)
+        publishedMembers = PublishedMembers(
+            of: settings.identity.memberID, publishing: settings.member)
         publication = Publication(loopCount: settings.loopCount)
         ticks = RaftTicker(
             milliseconds: settings.tickMilliseconds, lateMilliseconds: settings.lateMilliseconds)
@@ -227,7 +228,8 @@ package final class Replica {
     ///
     /// - Parameter stamp: the sender's metadata that came with the message, if any.
     package func received(_ message: Message, stamp: SenderStamp? = nil) {
-        guard !awaitsBootstrapQuorum, isSameIncarnation(message.from, stamp?.incarnation ?? 0) else { return }
+        guard !awaitsBootstrapQuorum, isSameIncarnation(message.from, stamp?.incarnation ?? 0)
+        else { return }
         if let stamp {
             diskSpace.note(message.from, isFull: stamp.isDiskFull)
             publishedMembers.note(stamp.acceptedFormat, of: message.from.rawValue)
@@ -387,7 +389,8 @@ package final class Replica {
     /// Sends a request's outcome to its origin; every response leaves the replica through this function.
     ///
     /// - Parameter index: the last entry that the outcome depends on; 0 for none.
-    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0) {
+    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0)
+    {
         checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):

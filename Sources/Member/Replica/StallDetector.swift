@@ -10,7 +10,8 @@ struct StallDetector {
     mutating func reset() { lastProgress = nil }
 
     /// Returns whether `applied` has not changed for `timeout` milliseconds while `isStalled` was true.
-    mutating func hasTimedOut(isStalled: Bool, applied: UInt64, now: Tick, timeout: UInt64) -> Bool {
+    mutating func hasTimedOut(isStalled: Bool, applied: UInt64, now: Tick, timeout: UInt64) -> Bool
+    {
         guard isStalled else {
             lastProgress = nil
             return false

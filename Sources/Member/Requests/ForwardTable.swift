@@ -113,7 +113,8 @@ struct ForwardTable {
     func admits(_ request: ReplicaRequest, bypassesWindow: Bool = false) -> Bool {
         guard count > 0 || !heldResponses.isEmpty else { return true }
         let isHighPriority = request.body.kind.isHighPriority
-        let reserve = isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
+        let reserve =
+            isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
         // A large request needs at most half of the window; otherwise smaller requests could overtake it forever.
         let fits =
@@ -152,7 +153,8 @@ struct ForwardTable {
         }
         return ForwardedRequest(
             sequence: sequence, body: request.body, byteCount: request.byteCount,
-            encoded: request.encoded, principal: request.principal, isLightlyLoaded: request.isLightlyLoaded,
+            encoded: request.encoded, principal: request.principal,
+            isLightlyLoaded: request.isLightlyLoaded,
             isFence: request.isFence, isRetry: request.isRetry, isBurst: request.isBurst,
             needsTermCheck: isTraceable)
     }
@@ -200,7 +202,9 @@ struct ForwardTable {
     /// Records a leader change; former leaders have until `end` to respond.
     mutating func leaderChanged(to leader: UInt64, until end: Tick) {
         update {
-            if $0.leader != leader, $0.pendingFailure == nil { $0.pendingFailure = (.timeoutLeaderFailure, end) }
+            if $0.leader != leader, $0.pendingFailure == nil {
+                $0.pendingFailure = (.timeoutLeaderFailure, end)
+            }
         }
     }
 
@@ -244,7 +248,9 @@ struct ForwardTable {
         update { if isLost($0.request) { $0.isTraceable = false } }
     }
 
-    mutating func markUntraceable(of sequence: UInt64) { update(sequence) { $0.isTraceable = false } }
+    mutating func markUntraceable(of sequence: UInt64) {
+        update(sequence) { $0.isTraceable = false }
+    }
 
     /// Takes the traceable requests of earlier terms, once an entry of `term` is applied; they had no effect.
     mutating func takeUnexecuted(before term: UInt64) -> [ReplicaRequest] {
@@ -259,7 +265,9 @@ struct ForwardTable {
         var failed: [(origin: RequestOrigin, error: EtcdError)] = []
         var later = EarliestDeadline()
         _ = takeSent { sent in
-            guard let pendingFailure = sent.pendingFailure, let deadline = sent.deadline else { return false }
+            guard let pendingFailure = sent.pendingFailure, let deadline = sent.deadline else {
+                return false
+            }
             if deadline > now { later.add(deadline) }
             if deadline <= now { failed.append((sent.request.origin, pendingFailure.error)) }
             return deadline <= now
@@ -338,7 +346,9 @@ struct ForwardTable {
     mutating func removeAll() -> [RequestOrigin] {
         let origins = sent.compactMap { $0?.request.origin } + heldResponses.map(\.request.origin)
         first += UInt64(sent.count)
-        (sent, heldResponses, unacknowledgedFrames, count, byteCount, heldBytes) = ([], [], [], 0, 0, 0)
+        (sent, heldResponses, unacknowledgedFrames, count, byteCount, heldBytes) = (
+            [], [], [], 0, 0, 0
+        )
         (target.count, target.byteCount, traceableCount, bypassCount) = (0, 0, 0, 0)
         return origins
     }

@@ -95,7 +95,8 @@ struct ReadRequests {
     mutating func takePeerWaitTimeout(now: Tick) -> Bool {
         guard let moment = peerWaitDeadline, moment <= now else { return false }
         peerWaitDeadline = nil
-        peerWaitDisabledUntil = now.advanced(milliseconds: ReplicaLimits.peerRequestBackoffMilliseconds)
+        peerWaitDisabledUntil = now.advanced(
+            milliseconds: ReplicaLimits.peerRequestBackoffMilliseconds)
         return true
     }
 

@@ -94,7 +94,9 @@ package final class ReplicaInbox: @unchecked Sendable {
     }
 
     /// Begins a turn by swapping all queued input with the caller's arrays, which must be empty.
-    package func take(_ requests: inout [ReplicaRequest], _ notifications: inout [ReplicaNotification]) {
+    package func take(
+        _ requests: inout [ReplicaRequest], _ notifications: inout [ReplicaNotification]
+    ) {
         monitor.lock()
         isTurning = true
         swap(&self.requests, &requests)

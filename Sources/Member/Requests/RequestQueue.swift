@@ -32,7 +32,8 @@ package enum Admission {
 extension ConnectionLoad {
     /// Whether the connection's next request may use the light-load reserve.
     package var isLightlyLoaded: Bool {
-        requestCount < ReplicaLimits.lightLoadRequestsMax && byteCount < ReplicaLimits.lightLoadBytesMax
+        requestCount < ReplicaLimits.lightLoadRequestsMax
+            && byteCount < ReplicaLimits.lightLoadBytesMax
     }
 
     /// Whether the next request of the connection is part of a burst.
@@ -204,7 +205,8 @@ struct RequestQueue {
         let index: Int? =
             switch favored {
             case .isolated:
-                rest.firstIndex(where: \.body.kind.isHighPriority) ?? rest.firstIndex { !$0.isBurst }
+                rest.firstIndex(where: \.body.kind.isHighPriority)
+                    ?? rest.firstIndex { !$0.isBurst }
             case .small: nil
             // Find the oldest by expiry time, because earlier promotions have changed the order.
             case .oldest:
@@ -216,7 +218,9 @@ struct RequestQueue {
         if favored != .oldest {
             promoted += rest.filter(\.isSmall)
             #if SIMULATION
-                if ServerBug.promotedRequestRepeated.isPlanted { promoted += rest.filter(\.isSmall) }
+                if ServerBug.promotedRequestRepeated.isPlanted {
+                    promoted += rest.filter(\.isSmall)
+                }
             #endif
             rest.removeAll(where: \.isSmall)
         }

@@ -28,7 +28,8 @@ extension Executor {
         case .alarm: try authorizeAlarm(body, caller)
         case .keys:
             let grant = try refusing { () throws(EtcdError) in
-                try body.kind.concernsKeys ? auth.checkUserAndRevision(caller) : auth.checkUser(caller)
+                try body.kind.concernsKeys
+                    ? auth.checkUserAndRevision(caller) : auth.checkUser(caller)
             }
             try authorize(body, KeyAccess(grant))
         }

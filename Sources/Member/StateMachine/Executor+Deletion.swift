@@ -42,7 +42,8 @@ extension Executor {
             limits.deletionsMax - deletionCount, settings.changesPerRequestMax - keys.changeCount)
         guard chunk.keys.count <= keysMax else { throw .refused(.requestTooLarge) }
         if chunk.isFull {
-            try measure(request, startingWith: chunk, keysMax: keysMax, responseBytesSoFar: writer.count)
+            try measure(
+                request, startingWith: chunk, keysMax: keysMax, responseBytesSoFar: writer.count)
         }
         let start = writer.count
         var count = 0
@@ -62,7 +63,9 @@ extension Executor {
     }
 
     /// Appends the previous key-value pairs to the response, before they are deleted.
-    private func appendDeleted(_ chunk: DeletionChunk, in writer: inout ProtoWriter) throws(RequestFailure) {
+    private func appendDeleted(_ chunk: DeletionChunk, in writer: inout ProtoWriter)
+        throws(RequestFailure)
+    {
         for (_, record) in chunk.keys {
             sendHeartbeatsIfDue()
             try storing { () throws(StorageError) in
@@ -113,7 +116,9 @@ extension Executor {
     private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(RequestFailure) -> Bool {
         try storing { () throws(StorageError) in
             try bounds.withBounds { (start, end) throws(StorageError) in
-                try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { sendHeartbeatsIfDue() }
+                try keys.reader.hasMoreKeys(than: limit, from: start, to: end) {
+                    sendHeartbeatsIfDue()
+                }
             }
         }
     }

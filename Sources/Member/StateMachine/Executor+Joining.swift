@@ -21,7 +21,9 @@ extension Executor {
             return try replaceMember(replacement, nonce: nonce)
         }
         // The joining member turns this generic error into a specific message.
-        guard try !desiredMembership().isSurplus(joining: request.name) else { throw .refused(.notCapable) }
+        guard try !desiredMembership().isSurplus(joining: request.name) else {
+            throw .refused(.notCapable)
+        }
         return try addLearner(name: request.name, peerURLs: request.peerURLs, nonce: nonce)
     }
 
@@ -31,7 +33,8 @@ extension Executor {
             try meta.value(.declaredVersion) ?? 0
         }
         let former = try desiredMembership()
-        let isKnown = request.statefulSet.isEmpty || former.matches(statefulSet: request.statefulSet)
+        let isKnown =
+            request.statefulSet.isEmpty || former.matches(statefulSet: request.statefulSet)
         let isNewer = request.isCurrent || request.version == 0 || request.version >= version
         if request.count >= 0, isKnown, isNewer {
             try storing { () throws(StorageError) in

@@ -232,7 +232,8 @@ package final class Executor {
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
-            spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds), format: converter.state.current)
+            spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds), format: converter.state.current
+        )
     }
 
     func takeEvents() -> [ChangeEvent]? { batch.takeEvents() }

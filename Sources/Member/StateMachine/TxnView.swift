@@ -29,7 +29,8 @@ package struct TxnView {
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
         responseBytesMax: Int = RangeLimits.unsplitResponseBytesMax,
-        allowance: ProcessorAllowance = ProcessorAllowance(), sendHeartbeats: @escaping () -> Void = {}
+        allowance: ProcessorAllowance = ProcessorAllowance(),
+        sendHeartbeats: @escaping () -> Void = {}
     ) {
         self.allowance = allowance
         self.responseBytesMax = responseBytesMax
@@ -218,7 +219,9 @@ extension Compare {
             }
             return evaluate(record.createRevision, 0)
         case .mod:
-            if case .modRevision(let given) = operand { return evaluate(record.revision.main, given) }
+            if case .modRevision(let given) = operand {
+                return evaluate(record.revision.main, given)
+            }
             return evaluate(record.revision.main, 0)
         case .lease:
             if case .lease(let given) = operand { return evaluate(record.lease, given) }

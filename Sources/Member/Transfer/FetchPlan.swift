@@ -26,7 +26,9 @@ package struct FetchPlan {
     }
 
     /// Returns the local pages that a transfer must not reuse, given the known corruption and earlier failures.
-    package func untrustedPages(_ corruption: Corruption?) -> Corruption? { trust.untrustedPages(corruption) }
+    package func untrustedPages(_ corruption: Corruption?) -> Corruption? {
+        trust.untrustedPages(corruption)
+    }
 
     /// Records that a transfer ended without a snapshot to install.
     ///

@@ -65,7 +65,9 @@ package final class SnapshotFetch {
     ///
     /// - Parameter sendsSinglePages: whether the peer supports requests for single pages; older releases do not.
     package func begin(sendsSinglePages: Bool = true) throws(StorageError) -> SnapshotFetchRequest {
-        guard sendsSinglePages, case .pages(let bad)? = corruption else { return try requestState() }
+        guard sendsSinglePages, case .pages(let bad)? = corruption else {
+            return try requestState()
+        }
         let request = pages.request(for: bad)
         guard !request.isEmpty else { return try requestState() }
         phase = .repairing(PageRepair(request, of: pages))

@@ -12,7 +12,8 @@ package final class SnapshotResponder {
     private var next: TransferChunk?
     private var isFinished = false
 
-    package init(to fetchRequest: SnapshotFetchRequest, from pages: PageStore) throws(StorageError) {
+    package init(to fetchRequest: SnapshotFetchRequest, from pages: PageStore) throws(StorageError)
+    {
         switch fetchRequest {
         case .pages(let request):
             copies = PageCopies(request, from: pages)

@@ -26,5 +26,7 @@ struct SnapshotTrust {
     }
 
     /// Returns the local pages that the next attempt must not reuse.
-    func untrustedPages(_ corruption: Corruption?) -> Corruption? { isDistrusted ? .everything : corruption }
+    func untrustedPages(_ corruption: Corruption?) -> Corruption? {
+        isDistrusted ? .everything : corruption
+    }
 }

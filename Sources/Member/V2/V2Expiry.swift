@@ -70,7 +70,8 @@ struct V2Clock {
         #endif
         let (length, lengthOverflows) = whole.multipliedReportingOverflow(by: second)
         let (end, endOverflows) = (time(now) + written.offset).addingReportingOverflow(length)
-        return lengthOverflows || endOverflows || end > V2Limits.expiryMax ? 0 : end - written.offset
+        return lengthOverflows || endOverflows || end > V2Limits.expiryMax
+            ? 0 : end - written.offset
     }
 
     /// Starts from a persisted state without a leader's clock, for log replay.

@@ -88,7 +88,9 @@ package struct V2Reader {
 
     /// Looks up a node with a single query; nil if the node is missing, or the path is empty or too deep.
     private func lookUp(at path: V2Path) throws(StorageError) -> TreeNode? {
-        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else { return nil }
+        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else {
+            return nil
+        }
         return try tables.node(at: path.names, below: path.root.rawValue)
     }
 
@@ -99,7 +101,9 @@ package struct V2Reader {
     package func plainResponse(
         at path: V2Path, _ isCurrent: () -> Bool
     ) throws(StorageError) -> V2Response? {
-        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else { return nil }
+        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else {
+            return nil
+        }
         let authFlag = Self.authFlagLocation
         var isKnown = false
         let found = try tables.lookup(

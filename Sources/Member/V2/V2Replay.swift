@@ -24,7 +24,8 @@ extension V2Tree {
     ) throws(StorageError) -> Int {
         // When etcd creates a node, it treats an expiry before 2000 as none, because a very long TTL overflows.
         let makesNode = command.operation == .set || command.operation == .create
-        let neverExpires = expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
+        let neverExpires =
+            expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
         let change = V2Change(
             command, V2Path(command.root, command.path.array), time: time,
             times: V2Times(offset: 0, now: time), expires: neverExpires ? 0 : expires)

@@ -113,7 +113,8 @@ extension V2Tree {
         let former = try reader.role(requested.name)
         guard requested.isUpdate else {
             guard former == nil else {
-                throw .account(V2AccountRefusal(409, "auth: Role \(requested.name) already exists."))
+                throw .account(
+                    V2AccountRefusal(409, "auth: Role \(requested.name) already exists."))
             }
             var response = try write(.role(requested.name), requested.json, isNew: true, now: now)
             response.body = Bytes(requested.json + [UInt8(ascii: "\n")])

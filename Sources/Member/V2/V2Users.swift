@@ -37,7 +37,8 @@ extension V2Reader {
         try storingV2 { () throws(StorageError) in
             guard try tables.exist() else { return false }
             let location = Self.authFlagLocation
-            return try tables.node(in: location.parent, named: location.name)?.value == Self.enabledValue
+            return try tables.node(in: location.parent, named: location.name)?.value
+                == Self.enabledValue
         }
     }
 
@@ -55,7 +56,9 @@ extension V2Reader {
         throw requirement == .root ? .account(.credentials) : .refused(.credentials)
     }
 
-    private func allows(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure) -> Bool {
+    private func allows(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure)
+        -> Bool
+    {
         guard try checksUsers() else { return true }
         guard let login else {
             guard case .keys(let path, let isWriting, _) = requirement,
@@ -70,7 +73,9 @@ extension V2Reader {
         else { return false }
         for name in user.roles ?? [] {
             if name == V2User.root { return true }
-            guard case .keys(let path, let isWriting, let isRecursive) = requirement else { continue }
+            guard case .keys(let path, let isWriting, let isRecursive) = requirement else {
+                continue
+            }
             if let role = try role(name),
                 role.allows(path, isWriting: isWriting, isRecursive: isRecursive)
             {

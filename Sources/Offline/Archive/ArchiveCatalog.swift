@@ -53,7 +53,9 @@ package struct ArchiveCatalog {
     {
         self.store = store
         self.scheduled = scheduled.sorted { ($0.second, $0.revision) < ($1.second, $1.revision) }
-        let all = try withArchiveErrors { () throws(ArchiveError) in try ArchiveChain.list(in: store) }
+        let all = try withArchiveErrors { () throws(ArchiveError) in
+            try ArchiveChain.list(in: store)
+        }
         chains = all.filter { !$0.bases.isEmpty }.newestFirst
         chainsWithoutBase = all.filter { $0.bases.isEmpty }
     }

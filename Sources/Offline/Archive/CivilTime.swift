@@ -20,8 +20,10 @@ package enum CivilTime {
     package static func text(_ second: Int64) -> String {
         let parts = localComponents(second)
         let minutes = abs(parts.tm_gmtoff) / 60
-        let zone = "\(parts.tm_gmtoff < 0 ? "-" : "+")\(twoDigits(minutes / 60)):\(twoDigits(minutes % 60))"
-        let date = "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
+        let zone =
+            "\(parts.tm_gmtoff < 0 ? "-" : "+")\(twoDigits(minutes / 60)):\(twoDigits(minutes % 60))"
+        let date =
+            "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
         let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(twoDigits).joined(separator: ":")
         return "\(date) \(time) \(parts.tm_gmtoff == 0 ? "UTC" : zone)"
     }
@@ -30,8 +32,10 @@ package enum CivilTime {
     package static func timestamp(_ second: Int64) -> String {
         var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
         gmtime_r(&time, &parts)
-        let date = "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
-        return "\(date)T\(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec))Z"
+        let date =
+            "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
+        return
+            "\(date)T\(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec))Z"
     }
 
     private static func twoDigits(_ number: some BinaryInteger) -> String {
@@ -81,7 +85,9 @@ package enum CivilTime {
         let today = (now + (offset ?? localOffset(at: now))) / daySeconds * daySeconds
         var wallTime = today + daySeconds + timeOfDay
         var next = Int64.max
-        while case let first = wallTime - (offset ?? localOffsets(around: wallTime)[0]), first > now + 1 {
+        while case let first = wallTime - (offset ?? localOffsets(around: wallTime)[0]),
+            first > now + 1
+        {
             (next, wallTime) = (first, wallTime - daySeconds)
         }
         let found = try moment(showing: wallTime, offset: offset)
@@ -115,7 +121,9 @@ package enum CivilTime {
         return first
     }
 
-    private static func localOffset(at second: Int64) -> Int64 { Int64(localComponents(second).tm_gmtoff) }
+    private static func localOffset(at second: Int64) -> Int64 {
+        Int64(localComponents(second).tm_gmtoff)
+    }
 
     /// The offsets that the local zone has within a day of a moment, the largest first.
     private static func localOffsets(around second: Int64) -> [Int64] {

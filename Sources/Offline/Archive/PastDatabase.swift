@@ -58,7 +58,8 @@ package final class PastDatabase {
             try meta.set(.revisionFloor, to: max(revision, store.compacted ?? 0))
             try meta.set(.compacted, to: store.compacted ?? 0)
         }
-        let cursor = try withFileErrors(path) { () throws(BoltError) in try store.bolt.bucket("key") }
+        let cursor = try withFileErrors(path) { () throws(BoltError) in try store.bolt.bucket("key")
+        }
         let batches = try HistoryBatches(tables)
         while let cursor, try withFileErrors(path, { () throws(BoltError) in try cursor.next() }) {
             let change = try withFileErrors(path) { () throws(BoltError) in try EtcdChange(cursor) }

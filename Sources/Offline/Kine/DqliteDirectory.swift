@@ -82,7 +82,8 @@ final class DqliteDirectory {
             outline.append(index: newest.0, term: newest.1, checksum: nil)
             try appendEntries(after: newest, in: &outline)
         }
-        outline.committed = max(newest.0, outline.last - min(outline.last, Self.uncommittedEntriesMax))
+        outline.committed = max(
+            newest.0, outline.last - min(outline.last, Self.uncommittedEntriesMax))
         return outline
     }
 
@@ -145,10 +146,12 @@ final class DqliteDirectory {
                 ? "there is no log" : "the log begins with entry \(log.firstIndex)"
             throw .corrupt(
                 file: path,
-                reason: (corruptSnapshots + ["\(missing), and no intact snapshot"]).joined(separator: ". "))
+                reason: (corruptSnapshots + ["\(missing), and no intact snapshot"]).joined(
+                    separator: ". "))
         }
         return try replay(
-            on: ScratchFile(for: path, beside: siblingPath), nil, corruptSnapshots, through: revision)
+            on: ScratchFile(for: path, beside: siblingPath), nil, corruptSnapshots,
+            through: revision)
     }
 
     private func replay(

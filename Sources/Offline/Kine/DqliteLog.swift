@@ -106,7 +106,8 @@ struct DqliteLog {
                 case .batch(let batch) where (batch.last?.index ?? 0) <= segment.last:
                     entries = batch
                 case .batch:
-                    end.corruption.losses.append("\(segment.path) has entries after \(segment.last)")
+                    end.corruption.losses.append(
+                        "\(segment.path) has entries after \(segment.last)")
                     return end
                 case .end:
                     end.corruption.losses.append("\(segment.path) ends before entry \(next)")
@@ -145,9 +146,11 @@ struct DqliteLog {
                     }
                     try deliver(entries, of: file, snapshot, &end, body)
                     next += UInt64(entries.count)
-                case .end where file.offset < file.file.byteCount || !file.isTruncated: break reading
+                case .end where file.offset < file.file.byteCount || !file.isTruncated:
+                    break reading
                 case .end:
-                    end.corruption.losses.append("\(segment.path) is truncated after entry \(next - 1)")
+                    end.corruption.losses.append(
+                        "\(segment.path) is truncated after entry \(next - 1)")
                     return
                 case .broken(let reason):
                     torn = torn ?? "\(segment.path), entry \(next): \(reason)"

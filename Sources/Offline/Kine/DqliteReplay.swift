@@ -39,7 +39,9 @@ final class DqliteReplay {
     func apply(_ entry: DqliteEntry, in file: InputFile) throws(CommandError) {
         let header = try file.chunk(
             at: entry.offset, min(entry.byteCount, Self.headerBytesMax), in: header)
-        guard header.count >= 8, header[0] == Self.format else { throw unknownCommandError(entry, file) }
+        guard header.count >= 8, header[0] == Self.format else {
+            throw unknownCommandError(entry, file)
+        }
         switch header[1] {
         case Self.pagesType:
             guard let (pages, isCommitted) = Self.pages(entry, header, file) else {
@@ -50,7 +52,8 @@ final class DqliteReplay {
             for pages in pending { try write(pages, entry) }
             pending = []
         case Self.undoType: pending = []
-        default: guard Self.noOpTypes.contains(header[1]) else { throw unknownCommandError(entry, file) }
+        default:
+            guard Self.noOpTypes.contains(header[1]) else { throw unknownCommandError(entry, file) }
         }
     }
 

@@ -80,7 +80,8 @@ struct DqliteSnapshot: Equatable {
             }
             if let log = try SQLiteLog(log.intoInputFile()) {
                 guard log.corruption.losses.isEmpty else {
-                    throw .corrupt(file: path, reason: log.corruption.losses.joined(separator: ", "))
+                    throw .corrupt(
+                        file: path, reason: log.corruption.losses.joined(separator: ", "))
                 }
                 try log.apply(to: target)
             }

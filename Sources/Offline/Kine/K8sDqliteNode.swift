@@ -66,7 +66,9 @@ package final class K8sDqliteNode {
         guard let cluster else { preconditionFailure("a cluster without members") }
         let newCluster = NewCluster(members: cluster.members, identity: cluster.identity)
         _ = try KineImporter(source.content, into: builder, keepsHistory: false).run()
-        try builder.write { (connection) throws(StorageError) in try newCluster.write(on: connection) }
+        try builder.write { (connection) throws(StorageError) in
+            try newCluster.write(on: connection)
+        }
         let losses = source.content.corruption.losses
         guard losses.isEmpty else {
             throw .refused(losses.joined(separator: ". "))

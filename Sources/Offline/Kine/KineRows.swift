@@ -165,7 +165,8 @@ final class KineRows: KineContent {
     }
 
     func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
-        try Self.withKeyIndex(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
+        try Self.withKeyIndex(path) { () throws(StorageError) in
+            try self.keys.execute("DELETE FROM key")
         }
         try scan("\(Self.value), \(Self.valueBytes)", body)
     }
@@ -264,7 +265,8 @@ final class KineRows: KineContent {
                 }
                 let nextReadable = try firstReadable(after: revision)
                 let end = nextReadable.map { "revision \($0)" } ?? "the end"
-                corruption.losses.append("\(path) is corrupt between revision \(revision) and \(end)")
+                corruption.losses.append(
+                    "\(path) is corrupt between revision \(revision) and \(end)")
                 gaps.append((revision + 1)..<(nextReadable ?? Self.revisionMax))
                 guard let nextReadable else { return false }
                 rows.bind(1, nextReadable - 1)

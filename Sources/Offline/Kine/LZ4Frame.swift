@@ -36,14 +36,16 @@ final class LZ4Frame {
                 at: offset, Int(min(Self.chunkBytes, file.byteCount - offset)), in: compressed)
             var (consumed, produced) = (source.count, decompressed.bytes.count)
             let rest = LZ4F_decompress(
-                context, decompressed.bytes.baseAddress, &produced, source.baseAddress, &consumed, nil)
+                context, decompressed.bytes.baseAddress, &produced, source.baseAddress, &consumed,
+                nil)
             guard LZ4F_isError(rest) == 0 else {
                 throw corruptionError(String(cString: LZ4F_getErrorName(rest)))
             }
             offset += UInt64(consumed)
             isFinished = rest == 0
             if produced > 0 {
-                return UnsafeRawBufferPointer(start: decompressed.bytes.baseAddress, count: produced)
+                return UnsafeRawBufferPointer(
+                    start: decompressed.bytes.baseAddress, count: produced)
             }
             guard consumed > 0 || isFinished else { throw corruptionError("it is truncated") }
         }

@@ -120,7 +120,8 @@ final class LayeredDatabase {
             try file.read(into: output, at: offset)
         }
         guard offset <= 19 else { return }
-        for position in 18...19 where position >= Int(offset) && position < Int(offset) + output.count {
+        for position in 18...19
+        where position >= Int(offset) && position < Int(offset) + output.count {
             output[position - Int(offset)] = 1
         }
     }

@@ -233,7 +233,8 @@ struct SQLiteLogChecksum {
     }
 
     func matches(in bytes: UnsafeRawBufferPointer, at offset: Int) -> Bool {
-        bytes.bigEndianUInt32(at: offset) == first && bytes.bigEndianUInt32(at: offset + 4) == second
+        bytes.bigEndianUInt32(at: offset) == first
+            && bytes.bigEndianUInt32(at: offset + 4) == second
     }
 }
 

@@ -59,7 +59,8 @@ extension DataLayout {
     }
 
     /// Looks for traces of an earlier store in a directory that has none now.
-    private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(CommandError)
+    private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding)
+        throws(CommandError)
         -> StoreFinding
     {
         try withDiskErrors(of: root) { () throws(DiskError) in

@@ -14,10 +14,15 @@ package enum DefaultDataDirectory {
     package static func path(
         _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
     ) throws(CommandError) -> String {
-        let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
-        guard !configuration.isDataDirectoryGiven, try !hasData(martletDefault) else { return martletDefault }
+        let (martletDefault, etcdDefault) = (
+            configuration.dataDirectory, "\(configuration.name).etcd"
+        )
+        guard !configuration.isDataDirectoryGiven, try !hasData(martletDefault) else {
+            return martletDefault
+        }
         guard InputFile.isDirectory(etcdDefault) else {
-            return isCalledEtcd && !InputFile.isDirectory(martletDefault) ? etcdDefault : martletDefault
+            return isCalledEtcd && !InputFile.isDirectory(martletDefault)
+                ? etcdDefault : martletDefault
         }
         let isEtcdData = InputFile.isDirectory("\(etcdDefault)/member/snap")
         return isForNewStore && isEtcdData ? martletDefault : etcdDefault
@@ -25,11 +30,16 @@ package enum DefaultDataDirectory {
 
     /// A warning if both defaults hold data; nil otherwise.
     package static func warning(_ configuration: Configuration) throws(CommandError) -> String? {
-        let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
-        guard !configuration.isDataDirectoryGiven, try hasData(martletDefault), try hasData(etcdDefault) else {
+        let (martletDefault, etcdDefault) = (
+            configuration.dataDirectory, "\(configuration.name).etcd"
+        )
+        guard !configuration.isDataDirectoryGiven, try hasData(martletDefault),
+            try hasData(etcdDefault)
+        else {
             return nil
         }
-        return "both \(martletDefault) and \(etcdDefault) hold data, and \(martletDefault) is used: choose one with --data-dir"
+        return
+            "both \(martletDefault) and \(etcdDefault) hold data, and \(martletDefault) is used: choose one with --data-dir"
     }
 
     private static func hasData(_ path: String) throws(CommandError) -> Bool {

@@ -84,7 +84,8 @@ package struct EtcdFiles {
     private func directory() throws(CommandError) -> EtcdDirectory {
         EtcdDirectory(
             database: database,
-            logFolder: try withDiskErrors(of: layout.root) { () throws(DiskError) in try walFolder() })
+            logFolder: try withDiskErrors(of: layout.root) { () throws(DiskError) in try walFolder()
+            })
     }
 
     /// Opens etcd's data, whose state must be `complete`, and locks etcd out for the lifetime of the result.

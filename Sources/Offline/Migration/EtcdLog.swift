@@ -88,7 +88,9 @@ struct EtcdLog {
     private mutating func read(_ file: EtcdLogFile, isLast: Bool) throws(CommandError) {
         var offset = 0
         while offset + 8 <= file.bytes.count {
-            let lengthField = file.bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
+            let lengthField = file.bytes.withUnsafeBytes {
+                $0.boltInteger(at: offset, as: UInt64.self)
+            }
             if lengthField == 0 {
                 // A zero length marks the end of the file's data, unless a record follows.
                 guard !Self.hasRecord(file.bytes, after: offset) else {
@@ -111,7 +113,8 @@ struct EtcdLog {
                 return try handleBadRecord(file, offset, isLast, "\(error)")
             }
             guard let data = checked(record) else {
-                return try handleBadRecord(file, offset, isLast, "a record does not match its checksum")
+                return try handleBadRecord(
+                    file, offset, isLast, "a record does not match its checksum")
             }
             let isKnown: Bool
             do throws(WireError) {
@@ -187,11 +190,15 @@ struct EtcdLog {
         guard !isZero(bytes, from: position) else { return false }
         while position + 8 < bytes.count {
             defer { position += 8 }
-            let lengthField = bytes.withUnsafeBytes { $0.boltInteger(at: position, as: UInt64.self) }
+            let lengthField = bytes.withUnsafeBytes {
+                $0.boltInteger(at: position, as: UInt64.self)
+            }
             let size = lengthField & 0x00FF_FFFF_FFFF_FFFF
             guard size > 4, size <= UInt64(bytes.count - position - 8) else { continue }
             let padding = (8 - size % 8) % 8
-            guard lengthField >> 56 == (padding == 0 ? 0 : 0x80 | padding), bytes[position + 8] == 0x08 else {
+            guard lengthField >> 56 == (padding == 0 ? 0 : 0x80 | padding),
+                bytes[position + 8] == 0x08
+            else {
                 continue
             }
             do throws(WireError) {

@@ -52,12 +52,16 @@ package struct EtcdV2Backfill {
                 "\(keys) API v2 keys are still in \(files.keptPath) and not in this cluster: \"martlet export "
                 + "--v2\" reads them"
         }
-        try withStorageErrors(in: directory.path) { () throws(StorageError) in try files.markV2Checked() }
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in
+            try files.markV2Checked()
+        }
         return outcome.note
     }
 
     /// - Parameter isSingleNode: false to only count the keys, as another member's files may be more up to date.
-    private func add(to store: StoppedStore, isSingleNode: Bool) throws(CommandError) -> EtcdV2Outcome {
+    private func add(to store: StoppedStore, isSingleNode: Bool) throws(CommandError)
+        -> EtcdV2Outcome
+    {
         let disk = directory.disk
         let content: EtcdV2Content
         do throws(CommandError) {

@@ -185,7 +185,9 @@ enum RFC3339 {
         // Count days with years that start in March, so that the leap day comes last.
         let marchMonth = month > 2 ? month - 3 : month + 9
         let marchYear = month > 2 ? year : year - 1
-        let days = marchYear * 365 + marchYear / 4 - marchYear / 100 + marchYear / 400 + (marchMonth * 153 + 2) / 5 + day
+        let days =
+            marchYear * 365 + marchYear / 4 - marchYear / 100 + marchYear / 400
+            + (marchMonth * 153 + 2) / 5 + day
         var seconds = (days - 719_469) * 86_400 + hour * 3600 + minute * 60 + second
         var rest = bytes.dropFirst(19)
         var fraction: Int64 = 0

@@ -26,7 +26,8 @@ final class WorkerSession: QueryExecution {
             case .part: return frame.payload
             case .done: return nil
             case .refused: throw .refused(frame.payload.withUnsafeBytes(QueryFailure.reason))
-            case .limitExceeded: throw .limitExceeded(frame.payload.withUnsafeBytes(QueryFailure.reason))
+            case .limitExceeded:
+                throw .limitExceeded(frame.payload.withUnsafeBytes(QueryFailure.reason))
             case .job, .pages: throw Self.violation
             }
         }

@@ -73,7 +73,8 @@ extension RaftNode {
             return send(
                 .preVoteRequest(last: log.last), to: leader, term: term.next, afterSave: false)
         }
-        guard electionElapsed >= timeout, (electionElapsed - timeout) % Self.suspicionPollTicks == 0,
+        guard electionElapsed >= timeout,
+            (electionElapsed - timeout) % Self.suspicionPollTicks == 0,
             isVoteSaved
         else { return }
         var ballot = Ballot()
@@ -125,7 +126,8 @@ extension RaftNode {
         let contact = lastQuorumContact
         if case .leader(var leader) = state, contact > leader.lastContact {
             detector.observe(
-                .quorumHeard(afterTicks: contact - leader.lastContact, ticksAgo: leader.ticks - contact))
+                .quorumHeard(
+                    afterTicks: contact - leader.lastContact, ticksAgo: leader.ticks - contact))
             leader.lastContact = contact
             state = .leader(leader)
         }

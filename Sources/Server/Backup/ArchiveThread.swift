@@ -49,10 +49,13 @@ final class ArchiveThread: @unchecked Sendable {
     ) throws(NodeError) {
         let (backup, aborting) = (configuration.backup, StopSignal())
         (self.inbox, self.clocks, self.metrics, self.logger) = (inbox, clocks, metrics, logger)
-        (self.member, self.isDesignatedWriter, self.aborting) = (member, isDesignatedWriter, aborting)
+        (self.member, self.isDesignatedWriter, self.aborting) = (
+            member, isDesignatedWriter, aborting
+        )
         reader = LoopStore(pages: store.pages) { _ in }
         let bytesMax = max(Self.logHoldBytesMin, Int(clamping: configuration.logRetentionBytes))
-        holdLog = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
+        holdLog = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) })
+        }
         guard backup.isContinuous else {
             (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
             return
@@ -111,7 +114,8 @@ final class ArchiveThread: @unchecked Sendable {
     func stop() {
         stopping.trigger()
         guard let thread = thread.take() else { return }
-        guard ended.pause(until: MonotonicClock.nanoseconds + BackupScheduler.stopTimeoutNanoseconds)
+        guard
+            ended.pause(until: MonotonicClock.nanoseconds + BackupScheduler.stopTimeoutNanoseconds)
         else { return thread.join() }
         aborting.trigger()
         logger.warning(
@@ -167,7 +171,9 @@ final class ArchiveThread: @unchecked Sendable {
             if hasMore { pause = 0 }
         }
         // This member may have become the writer since the last poll.
-        if !wasWriter, isDesignatedWriter() { _ = step(archiver, isLast: false, failures: &failures) }
+        if !wasWriter, isDesignatedWriter() {
+            _ = step(archiver, isLast: false, failures: &failures)
+        }
         while !aborting.isTriggered, step(archiver, isLast: true, failures: &failures) == true {}
         guard !aborting.isTriggered else { return }
         guard failures == 0 else {

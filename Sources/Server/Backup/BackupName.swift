@@ -49,7 +49,8 @@ struct BackupName: Equatable, Comparable {
 
     var text: String {
         let incarnationText = incarnation == 0 ? "" : "-\(incarnation.idText)"
-        return "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
+        return
+            "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
     }
 
     /// Whether this backup and `newer` come from the same incarnation of the same cluster.

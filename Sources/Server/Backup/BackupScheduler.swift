@@ -143,7 +143,9 @@ final class BackupScheduler: @unchecked Sendable {
         // Every member checks the directory at startup, so that an unusable one is reported before it is needed.
         due = nextDue()
         wasWriter = true
-        while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) { backUpIfDue() }
+        while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+            backUpIfDue()
+        }
     }
 
     /// Makes a backup if one is due; called periodically.
@@ -165,7 +167,8 @@ final class BackupScheduler: @unchecked Sendable {
     private func nextDue() -> UInt64 {
         do throws(BackupError) {
             try writer.prepare()
-            guard let newest = try writer.existing().last, let timeInName = newest.millisecondsSince1970
+            guard let newest = try writer.existing().last,
+                let timeInName = newest.millisecondsSince1970
             else { return 0 }
             pendingUpload = newest
             // A future timestamp, as after the clock was set back, must not postpone backups.

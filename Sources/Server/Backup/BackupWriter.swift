@@ -107,7 +107,9 @@ struct BackupWriter {
     func copyState(
         onProgress: (SnapshotReader) -> Void = { _ in }
     ) throws(BackupError) -> Copy {
-        let source = try withStorageErrors { () throws(StorageError) in try pages.openPlainSnapshot() }
+        let source = try withStorageErrors { () throws(StorageError) in
+            try pages.openPlainSnapshot()
+        }
         onProgress(source)
         while try !withStorageErrors({ () throws(StorageError) in try source.measure() }) {
             guard !stopping.isTriggered else { throw .stopped }

@@ -24,7 +24,9 @@ final class AutomaticJoin: Sendable {
 
     /// The pause between polls, each of which costs TLS handshakes: short at first, when members start together.
     private static func pauseNanoseconds(after elapsed: UInt64, isClusterFull: Bool) -> UInt64 {
-        isClusterFull ? clusterFullPauseNanoseconds : elapsed < fastRetryPeriodNanoseconds ? 500_000_000 : 2_000_000_000
+        isClusterFull
+            ? clusterFullPauseNanoseconds
+            : elapsed < fastRetryPeriodNanoseconds ? 500_000_000 : 2_000_000_000
     }
     /// The pause while the cluster is at its desired size, because each join attempt costs a Raft log entry.
     private static let clusterFullPauseNanoseconds: UInt64 = 10_000_000_000
@@ -84,7 +86,9 @@ final class AutomaticJoin: Sendable {
     }
 
     private func accept(_ proposal: BootstrapProposal) -> String? {
-        let (refusal, isInitialMember) = search.withLock { ($0.accept(proposal), $0.isInitialMember) }
+        let (refusal, isInitialMember) = search.withLock {
+            ($0.accept(proposal), $0.isInitialMember)
+        }
         if isInitialMember { bootstrapAccepted.trigger() }
         return refusal
     }
@@ -104,7 +108,9 @@ final class AutomaticJoin: Sendable {
             if isInitialMember { return }
             var reasons: [String] = []
             var isClusterFull = false
-            if let stored = tryToJoin(&reasons, &isClusterFull) { return try initializeDirectory(stored) }
+            if let stored = tryToJoin(&reasons, &isClusterFull) {
+                return try initializeDirectory(stored)
+            }
             if MonotonicClock.nanoseconds >= nextReport {
                 nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 // The wait may last until an operator acts, so keep the service manager from treating it as a hang.
@@ -115,22 +121,30 @@ final class AutomaticJoin: Sendable {
             }
             let now = MonotonicClock.nanoseconds
             _ = bootstrapAccepted.pause(
-                until: now + Self.pauseNanoseconds(after: now - began, isClusterFull: isClusterFull))
+                until: now + Self.pauseNanoseconds(after: now - began, isClusterFull: isClusterFull)
+            )
         }
     }
 
     /// Asks the running members to admit this one; returns the new identity, or nil after adding to `reasons`.
     ///
     /// - Parameter isClusterFull: set to true if the cluster's desired size leaves no slot for this member.
-    private func tryToJoin(_ reasons: inout [String], _ isClusterFull: inout Bool) -> StoredIdentity? {
+    private func tryToJoin(_ reasons: inout [String], _ isClusterFull: inout Bool)
+        -> StoredIdentity?
+    {
         let targets = configuration.martletMembers.resolve(
             defaultingTo: configuration.initialAdvertisePeerURLs.first, names: SystemResolver(),
             failures: &reasons)
         var faults: [String: String] = [:]
         let responses = targets.map { target in
-            (address: "\(target)", response: peerRequests.probe(at: target) { faults["\(target)"] = $0 })
+            (
+                address: "\(target)",
+                response: peerRequests.probe(at: target) { faults["\(target)"] = $0 }
+            )
         }
-        let (observation, request) = search.withLock { ($0.evaluate(at: responses, errors: faults), $0.request) }
+        let (observation, request) = search.withLock {
+            ($0.evaluate(at: responses, errors: faults), $0.request)
+        }
         reasons += observation.reasons
         for index in observation.running {
             guard let member = responses[index].response else { continue }
@@ -153,7 +167,9 @@ final class AutomaticJoin: Sendable {
     /// Sends the StatefulSet's replica count to the cluster, whose leader may not have polled it yet.
     ///
     /// - Returns: whether this pod is within the desired replicas; also true if the count cannot be read.
-    private func declareDesiredSize(at target: MemberSeeds.Target, _ participant: ParticipantResponse) -> Bool {
+    private func declareDesiredSize(
+        at target: MemberSeeds.Target, _ participant: ParticipantResponse
+    ) -> Bool {
         do throws(StatefulSet.RequestError) {
             guard let desired = try StatefulSet.current?.desiredState() else { return false }
             _ = peerRequests.propose(.declareRequest, desired.request, at: target, participant)

@@ -61,7 +61,9 @@ struct Bootstrapper {
     /// Classifies the directory after any migration has finished, and discards an unused identity if the flags changed.
     ///
     /// Stricter than `DataDirectory.state()`: data without an identity is an error even if the NEW marker exists.
-    private func inspectDirectory() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
+    private func inspectDirectory() throws(StorageError) -> (
+        StoreFinding, StoredIdentity?, evidence: String
+    ) {
         if let evidence = try directory.supersession() { return (.superseded, nil, evidence) }
         if let stored = try directory.identity() {
             guard try configuration.shouldDiscardIdentity(stored, directory) else {

@@ -25,7 +25,9 @@ extension Configuration {
             }
             return
         }
-        guard !discovery.registry.isOn else { return try discoverInitialMembers(in: directory, logger) }
+        guard !discovery.registry.isOn else {
+            return try discoverInitialMembers(in: directory, logger)
+        }
         let cluster: DiscoveredCluster
         do throws(DiscoveryError) {
             cluster = try ClusterDiscovery(configuration: self, names: names).find()

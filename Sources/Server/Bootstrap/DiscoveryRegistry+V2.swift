@@ -49,7 +49,8 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
 
     func awaitRegistration(after order: Int64) {
         do throws(RegistryRequestError) {
-            _ = try sendRequest("GET", "?wait=true&recursive=true&waitIndex=\(order + 1)", timeoutsMax: 2)
+            _ = try sendRequest(
+                "GET", "?wait=true&recursive=true&waitIndex=\(order + 1)", timeoutsMax: 2)
         } catch {
             // Ignored: the next call of `registrations()` reports any lasting error.
         }
@@ -69,7 +70,8 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
             response = try HTTPClient.request(
                 target, method, url.path + path,
                 headers: [("Content-Type", "application/x-www-form-urlencoded")],
-                body: Array(body.utf8), through: proxy, followsRedirects: true, timeoutsMax: timeoutsMax)
+                body: Array(body.utf8), through: proxy, followsRedirects: true,
+                timeoutsMax: timeoutsMax)
         } catch {
             throw RegistryRequestError(error)
         }

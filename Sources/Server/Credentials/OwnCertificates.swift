@@ -57,7 +57,8 @@ extension Configuration {
                 in: try directory.makeFixtures(kind), hosts: hosts,
                 days: selfSignedCertValidityYears * 365)
             logger.info(
-                certificate.isNew ? "made a self-signed certificate" : "found a self-signed certificate",
+                certificate.isNew
+                    ? "made a self-signed certificate" : "found a self-signed certificate",
                 metadata: ["for": "\(kind)", "file": "\(certificate.certificateFile)"])
             return certificate
         } catch {

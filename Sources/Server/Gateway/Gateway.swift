@@ -121,7 +121,8 @@ final class Gateway {
     }
 
     func stopping(_ stream: HTTPStream) {
-        guard let session = stream.context as? GatewaySession, session.call.method.isLongLived else {
+        guard let session = stream.context as? GatewaySession, session.call.method.isLongLived
+        else {
             return
         }
         end(session.call, EtcdError.stopped.status)

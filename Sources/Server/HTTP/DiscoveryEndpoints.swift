@@ -34,7 +34,8 @@ final class DiscoveryEndpoints {
     /// A token with less time left refuses registrations, because a key written after its expiry would never expire.
     private static let remainingSecondsMin: Int64 = 60
 
-    init(router: RequestRouter, statistics: V2Statistics, observer: CallObserver, expiresKeys: Bool) {
+    init(router: RequestRouter, statistics: V2Statistics, observer: CallObserver, expiresKeys: Bool)
+    {
         self.router = router
         self.statistics = statistics
         self.observer = observer
@@ -91,7 +92,8 @@ final class DiscoveryEndpoints {
             refuse: { refusal in
                 switch refusal {
                 case .failure(let status): exchange.respond(503, text: status.message)
-                case .credentials, .password: exchange.respond(401, text: Self.authenticationRequiredMessage)
+                case .credentials, .password:
+                    exchange.respond(401, text: Self.authenticationRequiredMessage)
                 }
             }, next)
     }
@@ -198,7 +200,8 @@ final class DiscoveryEndpoints {
             return exchange.refuse(error)
         }
         list(exchange, token.path, client) { directory in
-            guard let directory, let remainingSeconds = directory["ttl"]?.integer, remainingSeconds >= Self.remainingSecondsMin
+            guard let directory, let remainingSeconds = directory["ttl"]?.integer,
+                remainingSeconds >= Self.remainingSecondsMin
             else { return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)")) }
             guard (directory["nodes"]?.elements ?? []).count < Self.registrationsMax else {
                 return exchange.respond(403, text: Self.tooManyMembersMessage)
@@ -222,7 +225,8 @@ final class DiscoveryEndpoints {
         _ exchange: V2Exchange, _ path: V2Path, _ client: V2Client,
         _ next: @escaping (JSONValue?) -> Void
     ) {
-        let need = V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false)
+        let need = V2AccessRequirement(
+            path, endsWithSlash: false, isWriting: false, isRecursive: false)
         exchange.call = router.readV2(
             path, need, isRecursive: false, isLinearizable: true, by: client
         ) { result in

@@ -419,7 +419,9 @@ extension RequestRouter {
         let call = ProbeCall(report)
         do throws(CallFailure) {
             if linearizable {
-                try replicaClient.whenLinearizable(call) { () throws(CallFailure) in try self.probe(call) }
+                try replicaClient.whenLinearizable(call) { () throws(CallFailure) in
+                    try self.probe(call)
+                }
             } else {
                 try probe(call)
             }

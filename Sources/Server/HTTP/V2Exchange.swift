@@ -202,18 +202,21 @@ final class V2Exchange {
         case .success(let response):
             statistics.count(operation, succeeded: response.error == nil)
             if let error = response.error { return refuse(error) }
-            respond(response.isCreated ? 201 : 200, response.body.array, headers(at: response.index))
+            respond(
+                response.isCreated ? 201 : 200, response.body.array, headers(at: response.index))
         }
     }
 
     // MARK: watches
 
     private func watch(
-        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client, from index: Int64,
+        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client,
+        from index: Int64,
         isStream: Bool
     ) {
         do throws(CallFailure) {
-            charge = try router.context.charge(longLived: requestBytes, client: request.peer.address)
+            charge = try router.context.charge(
+                longLived: requestBytes, client: request.peer.address)
             let refusal = try router.v2.begin(
                 interest, need, by: client, from: index, isStream: isStream,
                 begin: { [self] index, watch in

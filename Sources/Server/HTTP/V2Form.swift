@@ -56,8 +56,10 @@ struct V2Form {
 
     func first(_ name: StaticString) -> [UInt8]? {
         let nameBytes = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-        return fields.first { $0.name.count == nameBytes.count && $0.name.elementsEqual(nameBytes) }?
-            .value
+        return fields.first {
+            $0.name.count == nameBytes.count && $0.name.elementsEqual(nameBytes)
+        }?
+        .value
     }
 
     /// An invalid percent escape.

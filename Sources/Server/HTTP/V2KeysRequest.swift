@@ -61,7 +61,8 @@ enum V2KeysRequest {
         self =
             isWaiting && !isLinearizable
             ? .watch(
-                V2WatchFilter(path, isRecursive: isRecursive), need, from: Int64(clamping: waitIndex),
+                V2WatchFilter(path, isRecursive: isRecursive), need,
+                from: Int64(clamping: waitIndex),
                 isStream: isStream)
             : .read(path, need, isRecursive: isRecursive, isLinearizable: isLinearizable)
     }

@@ -117,7 +117,9 @@ final class LineWriter: @unchecked Sendable {
         while true {
             lines.removeAll(keepingCapacity: true)
             monitor.lock()
-            while waiting.isEmpty, reopenFailureHandler == nil, !isStopping { arrived.wait(monitor) }
+            while waiting.isEmpty, reopenFailureHandler == nil, !isStopping {
+                arrived.wait(monitor)
+            }
             if waiting.isEmpty, reopenFailureHandler == nil {
                 hasEnded = true
                 monitor.unlock()
@@ -145,7 +147,8 @@ final class LineWriter: @unchecked Sendable {
     }
 
     /// Writes the lines, then a drop notice if needed; returns false if any write failed.
-    private func output(_ lines: [[UInt8]], unreportedDrops: inout UInt64, wasFailing: Bool) -> Bool {
+    private func output(_ lines: [[UInt8]], unreportedDrops: inout UInt64, wasFailing: Bool) -> Bool
+    {
         var failure: Int32?
         var start = 0
         while start < lines.count {

@@ -138,7 +138,8 @@ final class CallRunner {
         let other = histogram(of: method)
         if code == .ok, other !== counts.handlingSeconds { other?.observe(nanoseconds: elapsed) }
         metrics.requests.observe(
-            method.rawValue, onlyReads: method == .txn && TxnRequest.isReadOnlyMessage(call.lastMessage),
+            method.rawValue,
+            onlyReads: method == .txn && TxnRequest.isReadOnlyMessage(call.lastMessage),
             succeeded: code == .ok, nanoseconds: elapsed)
         activity.count(call, method, nanoseconds: elapsed, on: loop) { router.userName(of: call) }
         observer.finished(call, method, code, now: now)

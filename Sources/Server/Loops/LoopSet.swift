@@ -53,9 +53,11 @@ final class LoopServices {
     let v2: V2Endpoints?
     let discovery: DiscoveryEndpoints?
 
-    init(_ dependencies: ServiceDependencies, loop: any EventLoop, index: Int, mailbox: LoopMailbox) {
+    init(_ dependencies: ServiceDependencies, loop: any EventLoop, index: Int, mailbox: LoopMailbox)
+    {
         let environment = NIOLoopEnvironment(
-            loop: loop, inbox: dependencies.inbox, pool: dependencies.pool, queryPool: dependencies.queryPool)
+            loop: loop, inbox: dependencies.inbox, pool: dependencies.pool,
+            queryPool: dependencies.queryPool)
         let logger = dependencies.logger
         let store = LoopStore(pages: dependencies.pages) { [inbox = dependencies.inbox] error in
             logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])
@@ -65,15 +67,19 @@ final class LoopServices {
         store.longReadsMax = budget.longReadsMax(loops: loopCount)
         let memory = MemoryAccount(dependencies.memory.clients)
         let context = LoopContext(
-            identity: dependencies.identity, limits: dependencies.limits, status: dependencies.status, store: store,
+            identity: dependencies.identity, limits: dependencies.limits,
+            status: dependencies.status, store: store,
             environment: environment, loop: Int32(index), pages: dependencies.pages,
             queries: dependencies.queries, memory: memory)
         context.reporter = { [reporter = dependencies.reporter] done in
             reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
-        page = dependencies.servesStatusPage ? StatusPage(reporter: dependencies.reporter, loop: loop) : nil
+        page =
+            dependencies.servesStatusPage
+            ? StatusPage(reporter: dependencies.reporter, loop: loop) : nil
         let hub = WatchHub(
-            identity: dependencies.identity, status: dependencies.status, store: store, environment: environment,
+            identity: dependencies.identity, status: dependencies.status, store: store,
+            environment: environment,
             loop: Int32(index), fragmentBytesMax: dependencies.fragmentBytesMax,
             progressMilliseconds: dependencies.progressMilliseconds, memory: memory)
         hub.constrain(to: budget, loops: loopCount)
@@ -89,7 +95,8 @@ final class LoopServices {
             messageBytesMax: dependencies.limits.receiveMessageBytesMax)
         v2 = dependencies.v2.map {
             V2Endpoints(
-                router: router, statistics: $0, peers: dependencies.metrics.peers, observer: observer,
+                router: router, statistics: $0, peers: dependencies.metrics.peers,
+                observer: observer,
                 expiresKeys: index == 0)
         }
         discovery = dependencies.discovery.map {
@@ -143,13 +150,16 @@ final class LoopSet: Sendable {
                     box.value = nil
                     return
                 }
-                box.value = endpoints(.metrics, loopServices(dependencies, index, box.eventLoop), dependencies)
+                box.value = endpoints(
+                    .metrics, loopServices(dependencies, index, box.eventLoop), dependencies)
             }
         }
     }
 
     /// The handlers for the client ports.
-    func registry(services dependencies: ServiceDependencies) throws(TransportError) -> HandlerRegistry {
+    func registry(services dependencies: ServiceDependencies) throws(TransportError)
+        -> HandlerRegistry
+    {
         try HandlerRegistry(
             group: group, methods: Method.table, memory: dependencies.memory.clients,
             rpc: { [self] index, loop in
@@ -158,7 +168,9 @@ final class LoopSet: Sendable {
                     calls: services.calls, environment: services.environment)
             },
             http: { [self] index, loop in
-                LoopHTTPHandler(endpoints: endpoints(.client, loopServices(dependencies, index, loop), dependencies))
+                LoopHTTPHandler(
+                    endpoints: endpoints(
+                        .client, loopServices(dependencies, index, loop), dependencies))
             },
             report: TransportEvent.logging(to: dependencies.logger))
     }
@@ -188,9 +200,12 @@ final class LoopSet: Sendable {
         return endpoints
     }
 
-    private func loopServices(_ dependencies: ServiceDependencies, _ index: Int, _ loop: any EventLoop) -> LoopServices {
+    private func loopServices(
+        _ dependencies: ServiceDependencies, _ index: Int, _ loop: any EventLoop
+    ) -> LoopServices {
         if let instance = services[index].value { return instance }
-        let instance = LoopServices(dependencies, loop: loop, index: index, mailbox: mailboxes[index])
+        let instance = LoopServices(
+            dependencies, loop: loop, index: index, mailbox: mailboxes[index])
         services[index].value = instance
         return instance
     }

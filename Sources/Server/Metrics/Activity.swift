@@ -88,7 +88,8 @@ final class Activity: Sendable {
             let former = state.samples[0]
             var statistics = MemberStatistics()
             statistics.revision = former.revision
-            statistics.seconds = max(1, Double(MonotonicClock.nanoseconds - former.nanoseconds) / 1e9)
+            statistics.seconds = max(
+                1, Double(MonotonicClock.nanoseconds - former.nanoseconds) / 1e9)
             statistics.clients = state.accounts.reduce(into: [:]) { clients, account in
                 let counts = account.value.counts &- former.counts[account.key, default: .zero]
                 if counts[0] > 0 { clients[account.key.client, default: .zero] &+= counts }

@@ -101,7 +101,9 @@ struct EtcdMigration {
             return image
         }
         // Otherwise the next start would try to backfill the v2 keys.
-        try withStorageErrors(in: directory.path) { () throws(StorageError) in try files.markV2Checked() }
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in
+            try files.markV2Checked()
+        }
         logger.info("migrated the data of an etcd member", metadata: ["took": "\(duration)"])
     }
 

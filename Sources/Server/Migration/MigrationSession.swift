@@ -130,8 +130,8 @@ final class MigrationSession: @unchecked Sendable {
         var lastHeard = MonotonicClock.nanoseconds
         while stopping.pause(
             until: MonotonicClock.nanoseconds
-                + InitialMemberCheck.pauseNanoseconds(after: MonotonicClock.nanoseconds - lastHeard))
-        {
+                + InitialMemberCheck.pauseNanoseconds(after: MonotonicClock.nanoseconds - lastHeard)
+        ) {
             guard var request = updateVote({ $0.nextRequest(at: MonotonicClock.now) }) ?? nil else {
                 continue
             }
@@ -226,7 +226,8 @@ final class MigrationSession: @unchecked Sendable {
             monitor.lock()
             let waiting = MigratingMember(identity: identity, members: members)
             monitor.unlock()
-            return kind == .participantRequest ? waiting.participantResponse.encoded() : waiting.response.encoded()
+            return kind == .participantRequest
+                ? waiting.participantResponse.encoded() : waiting.response.encoded()
         default: return nil
         }
     }

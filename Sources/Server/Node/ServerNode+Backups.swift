@@ -17,7 +17,8 @@ extension ServerNode {
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
             dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
-            logger: logger, isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
+            logger: logger,
+            isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
     }
 
     static func archive(

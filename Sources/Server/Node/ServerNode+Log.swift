@@ -141,7 +141,9 @@ extension ServerNode {
                     "file": "\(torn.file)", "offset": "\(torn.offset)", "bytes": "\(torn.bytes)",
                 ])
         }
-        if let corruption = opened.logCorruption { log(ReplicaEvent.logCorrupt(corruption), logger) }
+        if let corruption = opened.logCorruption {
+            log(ReplicaEvent.logCorrupt(corruption), logger)
+        }
         switch opened.installed {
         case .nothing: break
         case .installed(let state):

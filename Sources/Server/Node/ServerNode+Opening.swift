@@ -55,7 +55,8 @@ extension ServerNode {
         }
         try automaticJoin?.run()
         let stored = try Bootstrapper(
-            configuration: configuration, directory: directory, sendRequest: client.sendRequest, logger: logger
+            configuration: configuration, directory: directory, sendRequest: client.sendRequest,
+            logger: logger
         ).claim()
         try storing(in: directory) { () throws(StorageError) in try directory.createLog() }
         return stored
@@ -82,7 +83,8 @@ extension ServerNode {
             pages: opened.pages, log: opened.log, disk: disk, directory: directory.path,
             metrics: metrics.peers,
             bytesPerSecond: Int(clamping: configuration.snapshotBytesPerSecond ?? 0),
-            logger: logger, notify: { notification in inbox.add(notification) }, completed: { ended(.reinstall) })
+            logger: logger, notify: { notification in inbox.add(notification) },
+            completed: { ended(.reinstall) })
     }
 
     static func gate(_ configuration: Configuration) throws(NodeError) -> JoinGate {

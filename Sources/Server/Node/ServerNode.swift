@@ -93,7 +93,8 @@ final class ServerNode {
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)
-        let automaticJoin = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
+        let automaticJoin = try AutomaticJoin(
+            configuration, directory, client, gate, logger: logger)
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, automaticJoin, logger)
         let stored = try ServerNode.claim(configuration, directory, automaticJoin, client, logger)
@@ -423,7 +424,8 @@ final class ServerNode {
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
             pool: pool, queryPool: queryPool,
             memory: memory, loopCount: loops.mailboxes.count,
-            queries: queryWorkers.makeSlots(memoryBytesMax: memory.budget.queryBytes) { [activity] in
+            queries: queryWorkers.makeSlots(memoryBytesMax: memory.budget.queryBytes) {
+                [activity] in
                 activity.statistics
             },
             activity: activity, metrics: metrics, logger: logger,

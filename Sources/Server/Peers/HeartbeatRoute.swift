@@ -24,7 +24,8 @@ struct HeartbeatRoute {
     private var usedAt: UInt64 = 0
 
     /// Adds frames to the backlog; returns the index of a heartbeat to duplicate on the second connection, if any.
-    mutating func usesSecondConnection(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int? {
+    mutating func usesSecondConnection(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int?
+    {
         let added = frames.reduce(0) { $0 + UInt64($1.payload.count) }
         guard bytes + added > Self.bytesIgnored else {
             bytes += added

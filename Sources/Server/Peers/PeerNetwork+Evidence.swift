@@ -12,7 +12,8 @@ internal import Transport
 extension PeerNetwork {
     /// Checks a connecting peer's hello for evidence of newer data, whether or not the peer will be admitted.
     func examine(_ hello: PeerHello, showing certificate: PeerCertificate?) {
-        if let found = directory.detectSupersession(hello, presenting: certificate, by: ownIdentity) {
+        if let found = directory.detectSupersession(hello, presenting: certificate, by: ownIdentity)
+        {
             evidence?.stop(for: found)
         } else if hello.clusterID == identity.clusterID, directory.isFromOtherMigration(hello) {
             evidence?.contest(
@@ -36,7 +37,9 @@ extension PeerNetwork {
     func respondToMigration(_ bytes: [UInt8], _ connection: PeerConnection) throws(WireError) {
         let migration = directory.migrationState
         let request = try MigrationRequest(decoding: bytes)
-        if let found = directory.detectSupersession(request, presenting: connection.certificate, by: ownIdentity) {
+        if let found = directory.detectSupersession(
+            request, presenting: connection.certificate, by: ownIdentity)
+        {
             evidence?.stop(for: found)
         } else if request.clusterID == identity.clusterID,
             migration?.lacksEntries(of: request) ?? (directory.initialMemberCount > 0)

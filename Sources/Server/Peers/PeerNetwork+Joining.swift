@@ -20,10 +20,12 @@ extension PeerNetwork {
             let challenge = gate.challenge(now: MonotonicClock.now)
             sendResponse(
                 connection,
-                directory.participantResponse(of: ownIdentity, named: identity.name, challenge: challenge)?.encoded())
+                directory.participantResponse(
+                    of: ownIdentity, named: identity.name, challenge: challenge)?.encoded())
         case .bootstrapProposal:
             let refusal = "\(identity.name) already belongs to a cluster, or is bootstrapping one"
-            sendResponse(connection, BootstrapProposalResponse.with { $0.refusal = refusal }.encoded())
+            sendResponse(
+                connection, BootstrapProposalResponse.with { $0.refusal = refusal }.encoded())
         case .joinRequest:
             let authenticated = try AuthenticatedRequest(decoding: bytes)
             let request = try MemberReplaceRequest(decoding: authenticated.content.array)
@@ -31,7 +33,9 @@ extension PeerNetwork {
                 ClusterLimits.allow(urls: request.peerURLs),
                 request.name.utf8.count <= ClusterLimits.nameBytesMax
             else { throw .unknownKind(UInt64(kind.rawValue)) }
-            guard isAllowed(authenticated, kind, connection, asOneOf: request.peerURLs) else { return }
+            guard isAllowed(authenticated, kind, connection, asOneOf: request.peerURLs) else {
+                return
+            }
             submit(
                 .memberReplace(request, nonce: UInt64.random(in: .min ... .max)), for: connection,
                 byteCount: bytes.count)

@@ -61,7 +61,8 @@ final class PeerNetwork: @unchecked Sendable {
         gate: JoinGate = JoinGate(.closed, challengeKey: []),
         metrics: PeerMetrics, budget: MemoryBudget = MemoryBudget(),
         limits: PeerLimits = PeerLimits(),
-        callers: PeerClientRelay? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
+        callers: PeerClientRelay? = nil, evidence: PeerEvidence? = nil,
+        observer: MemberObserver? = nil,
         clocks: PeerClocks = PeerClocks(),
         logger: Logger,
         removed: @escaping @Sendable () -> Void
@@ -227,7 +228,9 @@ final class PeerNetwork: @unchecked Sendable {
         defer { traffic.removeAll() }
         let frames = frames(of: traffic.messages)
         let index = links.firstIndex { $0.member == traffic.member }
-        let repeated = index.flatMap { links[$0].heartbeatRoute.usesSecondConnection(traffic.messages, frames) }
+        let repeated = index.flatMap {
+            links[$0].heartbeatRoute.usesSecondConnection(traffic.messages, frames)
+        }
         let found = index.map { links[$0] }
         guard canRead(traffic, on: found?.log.connection) else { return reset(traffic.member) }
         if !frames.isEmpty { recordSend(found?.log.send(frames) ?? false, frames, found?.counts) }
@@ -274,7 +277,8 @@ final class PeerNetwork: @unchecked Sendable {
     ///
     /// - Parameter corruption: the parts of the local database that must not be trusted.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
+    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0)
+        -> Bool
     {
         // An unreachable member counts as an attempt, so that the next attempt goes to another member.
         guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
@@ -402,7 +406,8 @@ extension PeerNetwork: PeerHandler {
         }
         switch (connection.channel, kind) {
         case (.log, .echo):
-            _ = connection.send(kind: PeerFrame.echoResponse.rawValue, PeerProbe.response(to: bytes))
+            _ = connection.send(
+                kind: PeerFrame.echoResponse.rawValue, PeerProbe.response(to: bytes))
         case (.log, .echoResponse):
             guard let index = links.firstIndex(where: { $0.member == connection.member }) else {
                 break

@@ -93,7 +93,8 @@ final class SnapshotReceiver: @unchecked Sendable {
             }
             close()
             counts.ended(
-                isComplete: outcome != .interrupted, nanoseconds: MonotonicClock.nanoseconds - startedAt)
+                isComplete: outcome != .interrupted,
+                nanoseconds: MonotonicClock.nanoseconds - startedAt)
             ended(outcome == .complete, failure)
             if outcome != .complete { discardLeftovers() }
         }
@@ -156,7 +157,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         return .interrupted
     }
 
-    private func sendRequest(_ request: SnapshotFetchRequest, over connection: PeerConnection) -> Bool {
+    private func sendRequest(_ request: SnapshotFetchRequest, over connection: PeerConnection)
+        -> Bool
+    {
         let (kind, bytes) = request.frame
         guard connection.send(kind: kind.rawValue, bytes) else { return false }
         if case .state = request {
@@ -166,7 +169,9 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     /// Consumes the chunks of one response, and returns the next step; nil if the transfer was interrupted.
-    private func receiveResponse(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch.Step? {
+    private func receiveResponse(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch
+        .Step?
+    {
         while let (kind, bytes) = next() {
             guard let chunk = TransferChunk(kind, bytes) else { return .unexpected }
             let step = try fetch.take(chunk)

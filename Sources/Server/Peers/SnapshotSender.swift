@@ -122,7 +122,8 @@ final class SnapshotSender: @unchecked Sendable {
         due = MonotonicClock.nanoseconds
         while let chunk = try reply.next(bytesMax: Self.chunkBytes) {
             let (kind, bytes) = chunk.frame
-            guard !chunk.hasPages || awaitSendTime(reply.source), send(kind, bytes, of: reply.source)
+            guard !chunk.hasPages || awaitSendTime(reply.source),
+                send(kind, bytes, of: reply.source)
             else { return false }
             if bytesPerSecond > 0 {
                 due += UInt64(bytes.count) * 1_000_000_000 / UInt64(bytesPerSecond)

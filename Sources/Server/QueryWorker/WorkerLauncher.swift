@@ -24,10 +24,12 @@ final class WorkerLauncher: Sendable {
     }
 
     func makeSlots(
-        memoryBytesMax: Int = Query.memoryBytesMax, statistics: @escaping @Sendable () -> MemberStatistics
+        memoryBytesMax: Int = Query.memoryBytesMax,
+        statistics: @escaping @Sendable () -> MemberStatistics
     ) -> QuerySlots {
         QuerySlots(
-            makeWorker: { [self] in makeWorker() }, memoryBytesMax: memoryBytesMax, statistics: statistics
+            makeWorker: { [self] in makeWorker() }, memoryBytesMax: memoryBytesMax,
+            statistics: statistics
         )
     }
 

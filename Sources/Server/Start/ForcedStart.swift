@@ -127,7 +127,9 @@ final class ForcedStart: Sendable {
         }
         let reached = voters.filter { $0.id != ownID }.compactMap { row in
             row.peerURLs.first { text in
-                guard !stopping.isTriggered, let url = EndpointURL(valid: text) else { return false }
+                guard !stopping.isTriggered, let url = EndpointURL(valid: text) else {
+                    return false
+                }
                 return ClientTarget(host: url.host, port: url.port).acceptsConnections
             }
         }
@@ -156,7 +158,9 @@ final class ForcedStart: Sendable {
         logNewCluster(cluster, dropped: members, logger)
     }
 
-    private static func logNewCluster(_ cluster: UInt64, dropped members: [String], _ logger: Logger) {
+    private static func logNewCluster(
+        _ cluster: UInt64, dropped members: [String], _ logger: Logger
+    ) {
         logger.warning(
             """
             --force-new-cluster: this member is the only one of a new cluster, and keeps all of its data. Remove \

@@ -23,7 +23,8 @@ package struct CallFailure: Error, Equatable {
         case .tooLarge: status = EtcdError.responseTooLarge.status
         case .queueFull, .recovering, .changedInMemory, .busy:
             status = EtcdError.tooManyRequests.status
-        case .disk, .incompatible, .sqlite, .unfinished, .occupied, .logDirectoryMismatch, .logDivergence:
+        case .disk, .incompatible, .sqlite, .unfinished, .occupied, .logDirectoryMismatch,
+            .logDivergence:
             status = RPCStatus(.unavailable, "etcdserver: the store cannot be read: \(error)")
         }
     }

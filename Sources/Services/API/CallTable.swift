@@ -98,7 +98,8 @@ struct CallTable {
         for index in slots.indices {
             guard let call = slots[index].call, slots[index].deadline <= now else { continue }
             expired.append(
-                (call, slots[index].purpose, slots[index].leaderlessPeriod, slots[index].isProposal))
+                (call, slots[index].purpose, slots[index].leaderlessPeriod, slots[index].isProposal)
+            )
             release(index)
         }
         return expired

@@ -12,8 +12,12 @@ final class ClusterService {
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+    ) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (
+            context, replicaClient, auth, pacer
+        )
     }
 
     var handlers: [Method: MethodHandler] {
@@ -30,7 +34,9 @@ final class ClusterService {
         _ call: any ServiceCall, _ request: MemberListRequest
     ) throws(CallFailure) {
         guard request.linearizable else { return try respondWithMembers(call) }
-        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in try respondWithMembers(call) }
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
+            try respondWithMembers(call)
+        }
     }
 
     private func respondWithMembers(_ call: any ServiceCall) throws(CallFailure) {
@@ -51,7 +57,8 @@ final class ClusterService {
     ) throws(CallFailure) {
         var request = request
         request.peerURLs = try Self.peerURLs(request.peerURLs)
-        try replicaClient.submit(call, .memberAdd(request, nonce: context.environment.nonce), message.count)
+        try replicaClient.submit(
+            call, .memberAdd(request, nonce: context.environment.nonce), message.count)
     }
 
     private func update(

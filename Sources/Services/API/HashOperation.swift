@@ -131,7 +131,8 @@ final class HashOperation {
         var writer = ProtoWriter()
         writer.hashKVResponse(
             context.header(revision: state.revision), hash: checksum.value,
-            compactRevision: compaction?.previousRevision ?? state.compacted, hashRevision: revision)
+            compactRevision: compaction?.previousRevision ?? state.compacted, hashRevision: revision
+        )
         return writer.take()
     }
 }

@@ -12,8 +12,12 @@ final class HistoryService {
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+    ) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (
+            context, replicaClient, auth, pacer
+        )
     }
 
     var handlers: [Method: MethodHandler] {

@@ -39,7 +39,9 @@ extension KVService {
             return replicaClient.end(call, error.status)
         }
         // No rows are removed until an operator clears the CORRUPT alarm.
-        guard !context.status.isCorrupt else { return replicaClient.end(call, EtcdError.corrupt.status) }
+        guard !context.status.isCorrupt else {
+            return replicaClient.end(call, EtcdError.corrupt.status)
+        }
         context.environment.after(milliseconds: Self.rowsPollMilliseconds) { [self] in
             pollRowRemoval(call, revision: revision, message)
         }

@@ -19,10 +19,13 @@ final class KVService {
     private let pacer: ReadPacer
 
     init(
-        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads,
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
+        _ reads: LongReads,
         _ leaderWatch: LeaderWatch
     ) {
-        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
+        (self.context, self.replicaClient, self.auth, self.reads) = (
+            context, replicaClient, auth, reads
+        )
         self.leaderWatch = leaderWatch
         txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer
@@ -111,7 +114,8 @@ final class KVService {
                         return nil
                     }
                     return Self.singleKeyResponse(
-                        context.header(revision: state.revision), KeyValueView(key, record, returnedValue))
+                        context.header(revision: state.revision),
+                        KeyValueView(key, record, returnedValue))
                 }
             }
         } catch {
@@ -183,7 +187,9 @@ final class KVService {
         let operationsMax = context.limits.operationsMax
         try validated { () throws(EtcdError) in try request.validate(operationsMax: operationsMax) }
         try context.admit(call, bytes: request.decodedBytes)
-        guard request.isReadOnly else { return try replicaClient.submit(call, .txn(request), message) }
+        guard request.isReadOnly else {
+            return try replicaClient.submit(call, .txn(request), message)
+        }
         try whenReadable(call, isSerializable: request.isSerializable) {
             [self] () throws(CallFailure) in
             try txns.begin(call, request, message.count)

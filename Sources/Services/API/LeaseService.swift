@@ -13,8 +13,12 @@ final class LeaseService {
     private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
-        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads
+    ) {
+        (self.context, self.replicaClient, self.auth, self.reads) = (
+            context, replicaClient, auth, reads
+        )
     }
 
     var handlers: [Method: MethodHandler] {
@@ -56,7 +60,8 @@ final class LeaseService {
         guard stream.pendingCount < Self.keepAlivesPerStreamMax, context.memory.admits(response: 0)
         else { return true }
         return stream.load.isKeepAliveBurst
-            && stream.load.keepAliveCount >= context.limits.keepAlivesMax - replicaClient.keepAliveCount
+            && stream.load.keepAliveCount >= context.limits.keepAlivesMax
+                - replicaClient.keepAliveCount
     }
 
     /// Takes a keepalive response from the replica, and sends the responses that are next in order (L3).
@@ -104,6 +109,8 @@ extension LongReads {
                 try begin(.leases, for: call)
             }
         }
-        replicaClient.attempt(call) { () throws(CallFailure) in try replicaClient.submit(call, .leaseLeases, 0) }
+        replicaClient.attempt(call) { () throws(CallFailure) in
+            try replicaClient.submit(call, .leaseLeases, 0)
+        }
     }
 }

@@ -48,7 +48,9 @@ extension LongReads {
                     && context.memory.admits(longLived: bytes, isLightlyLoaded: false)
         }
         while !fits(),
-            let stalled = queue.snapshots.first(where: { $0.isStalled(now: context.environment.now) })
+            let stalled = queue.snapshots.first(where: {
+                $0.isStalled(now: context.environment.now)
+            })
         {
             end(stalled)
             replicaClient.end(stalled.call, context.refusal(.slowClient, of: stalled.call).status)

@@ -18,8 +18,12 @@ package final class LongReads {
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+    ) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (
+            context, replicaClient, auth, pacer
+        )
         queue = LongReadQueue(context.limits)
     }
 
@@ -125,7 +129,8 @@ package final class LongReads {
             guard case .parts(_, let reader) = read.phase else { return }
             let isStalled = read.isStalled(now: context.environment.now)
             if isStalled, queue.isWaitingForBytes {
-                return replicaClient.end(read.call, context.refusal(.slowClient, of: read.call).status)
+                return replicaClient.end(
+                    read.call, context.refusal(.slowClient, of: read.call).status)
             }
             // Half of a snapshot's limit: this read can continue unpinned, so it must not throttle writes.
             let limit = context.limits.snapshotOverlayBytesMax / 2
@@ -160,7 +165,8 @@ package final class LongReads {
         let operation = try RangeOperation(
             request: request, reader: reader.keys, revision: isNewest ? nil : request.revision,
             header: context.header(revision: state.revision), splits: true, streams: streams,
-            heldBytesMax: context.limits.listBytesMax, partsBudget: queue.partsBudget, knownCount: known)
+            heldBytesMax: context.limits.listBytesMax, partsBudget: queue.partsBudget,
+            knownCount: known)
         read.phase = .range(operation, reader)
         context.status.counts.ranges.add(1)
     }
@@ -320,7 +326,8 @@ package final class LongReads {
 
     private func recordMetrics(_ read: LongRead, succeeded: Bool = true) {
         context.status.counts.addRange(
-            since: read.openedNanoseconds, now: context.environment.nowNanoseconds, succeeded: succeeded)
+            since: read.openedNanoseconds, now: context.environment.nowNanoseconds,
+            succeeded: succeeded)
     }
 
     private func cacheCount(_ operation: RangeOperation, _ state: StoreView) {
@@ -383,7 +390,8 @@ package final class LongReads {
         context.memoryQueue.wait(read.call, until: fits) { [self] hasMemory in
             read.isWaitingForMemory = false
             guard hasMemory else {
-                return replicaClient.end(read.call, context.refusal(.requestRefused, of: read.call).status)
+                return replicaClient.end(
+                    read.call, context.refusal(.requestRefused, of: read.call).status)
             }
             advance(read)
         }

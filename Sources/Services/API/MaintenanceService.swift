@@ -13,8 +13,12 @@ final class MaintenanceService {
     private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
-        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads
+    ) {
+        (self.context, self.replicaClient, self.auth, self.reads) = (
+            context, replicaClient, auth, reads
+        )
     }
 
     var handlers: [Method: MethodHandler] {
@@ -23,7 +27,8 @@ final class MaintenanceService {
             .defragment: MethodHandler(defragment), .hash: MethodHandler(hash),
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
-            .format: MethodHandler(by: replicaClient) { .format($0) }, .report: MethodHandler(report),
+            .format: MethodHandler(by: replicaClient) { .format($0) },
+            .report: MethodHandler(report),
         ]
     }
 

@@ -79,7 +79,8 @@ final class ReadPacer {
         context.environment.step { [self] in
             let startTime = context.environment.now
             var done = 0
-            while done < waiting.count, context.environment.now.since(startTime) < Self.stepMilliseconds
+            while done < waiting.count,
+                context.environment.now.since(startTime) < Self.stepMilliseconds
             {
                 let (call, read) = waiting[done]
                 replicaClient.attemptIfOpen(call, read)

@@ -115,7 +115,8 @@ final class ReadTxns {
                 && !context.memory.admits(response: message.count)
         {
             let bytes = isTruncated ? ClientMemory.smallBytesMax + 1 : message.count
-            replicaClient.whenMemoryAdmits(response: bytes, to: call) { [self] () throws(CallFailure) in
+            replicaClient.whenMemoryAdmits(response: bytes, to: call) {
+                [self] () throws(CallFailure) in
                 try begin(call, request, 0)
             }
             return work
@@ -155,7 +156,8 @@ extension TxnView {
         for case .range(let request) in path.succeeded ? txn.success : txn.failure {
             try admitRange()
             let bytes = try RangeOperation.inTxn(
-                request, in: self, headerRevision: revision, newest: revision, responseBytes: responses.count)
+                request, in: self, headerRevision: revision, newest: revision,
+                responseBytes: responses.count)
             responses.responseOp(.range, encoded: bytes)
         }
         return responses.take { $0.beginTxnResponse(header, succeeded: path.succeeded) }

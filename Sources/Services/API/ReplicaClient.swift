@@ -132,7 +132,8 @@ package final class ReplicaClient {
         let isBurst = (body.isKeepAlive ? call.load?.isKeepAliveBurst : load?.isBurst) ?? false
         if !kind.isHighPriority { try admitWaiting(call) }
         let ticket = table.insert(
-            call, purpose, deadline: requestDeadline, leaderlessPeriod: context.status.leaderlessPeriod,
+            call, purpose, deadline: requestDeadline,
+            leaderlessPeriod: context.status.leaderlessPeriod,
             isProposal: kind.isLogged && !kind.changesMembers, load: load, byteCount: byteCount)
         var request = ReplicaRequest(
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
@@ -214,7 +215,9 @@ package final class ReplicaClient {
             call: call,
             run: { [self] in attemptIfOpen(call, read) }, deadline: requestDeadline)
         context.status.countRead()
-        if let ticket = reads.add(waiting, turn: context.environment.turn) { requestReadIndex(ticket) }
+        if let ticket = reads.add(waiting, turn: context.environment.turn) {
+            requestReadIndex(ticket)
+        }
         chargeWaiting()
         scheduleSweep()
     }

@@ -97,7 +97,9 @@ extension RequestRouter {
             if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
-            try replicaClient.whenLinearizable(call) { () throws(CallFailure) in try self.resume(call) }
+            try replicaClient.whenLinearizable(call) { () throws(CallFailure) in
+                try self.resume(call)
+            }
             return false
         }
         if rule.stage == .onArrival || rule.stage == .onArrivalAndReading {

@@ -25,8 +25,10 @@ package final class RequestRouter {
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
-        MaintenanceService(context, replicaClient, auth, reads).handlers, HealthService(replicaClient).handlers,
-        CoordinationService(self).handlers, HistoryService(context, replicaClient, auth, pacer).handlers,
+        MaintenanceService(context, replicaClient, auth, reads).handlers,
+        HealthService(replicaClient).handlers,
+        CoordinationService(self).handlers,
+        HistoryService(context, replicaClient, auth, pacer).handlers,
     ])
     package private(set) lazy var v2 = V2Watches(router: self)
 
@@ -143,7 +145,8 @@ package final class RequestRouter {
     /// Finishes a half-closed stream if it is done, unless some of its messages still wait for their token.
     func finishIfDone(_ work: CallWork) {
         switch work {
-        case .watch(let stream) where !waiting.contains(stream.call): watches.finishIfAbandoned(stream)
+        case .watch(let stream) where !waiting.contains(stream.call):
+            watches.finishIfAbandoned(stream)
         case .keepAlive(let stream) where !waiting.contains(stream.call):
             leases.finishIfDrained(stream)
         default: break

@@ -14,8 +14,12 @@ final class AuthService {
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
+    init(
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+    ) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (
+            context, replicaClient, auth, pacer
+        )
     }
 
     var handlers: [Method: MethodHandler] {
@@ -32,7 +36,9 @@ final class AuthService {
             .roleGet: MethodHandler(getRole), .roleList: MethodHandler(listRoles),
             .roleDelete: MethodHandler(by: replicaClient) { .auth(.deleteRole($0)) },
             .roleGrantPermission: MethodHandler(by: replicaClient) { .auth(.grantPermission($0)) },
-            .roleRevokePermission: MethodHandler(by: replicaClient) { .auth(.revokePermission($0)) },
+            .roleRevokePermission: MethodHandler(by: replicaClient) {
+                .auth(.revokePermission($0))
+            },
         ]
     }
 
@@ -131,7 +137,8 @@ final class AuthService {
         guard !request.options.noPassword else {
             return try replicaClient.submit(call, .auth(.addUser(stored)), byteCount)
         }
-        try hash(call, request.password, for: .userAdd) { [replicaClient] (hash) throws(CallFailure) in
+        try hash(call, request.password, for: .userAdd) {
+            [replicaClient] (hash) throws(CallFailure) in
             stored.hashedPassword = hash
             try replicaClient.submit(call, .auth(.addUser(stored)), byteCount)
         }

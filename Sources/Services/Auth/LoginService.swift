@@ -61,7 +61,9 @@ final class LoginService {
         then next: @escaping () throws(CallFailure) -> Void
     ) throws(CallFailure) {
         let digest = auth.settings.passwords.digest(name: name, hash: hash, password: password)
-        if !hash.isEmpty, auth.settings.passwords.containsAndRenews(digest, now: context.environment.now) {
+        if !hash.isEmpty,
+            auth.settings.passwords.containsAndRenews(digest, now: context.environment.now)
+        {
             return try next()
         }
         let login = PasswordCheck.Login(

@@ -105,7 +105,8 @@ final class LoopAuth {
         guard given.utf8.count <= AuthLimits.tokenBytesMax else {
             throw CallFailure(.invalidAuthToken)
         }
-        if let cached = tokens[given], cached.keyGeneration == keyGeneration, environment.now < cached.validUntil,
+        if let cached = tokens[given], cached.keyGeneration == keyGeneration,
+            environment.now < cached.validUntil,
             cached.expirySeconds.map({ environment.wallClockSeconds < $0 }) ?? true
         {
             return .caller(cached.caller)
@@ -133,7 +134,9 @@ final class LoopAuth {
 
     // MARK: simple tokens: secret "." log index
 
-    private func authenticateSimple(_ token: String, as given: String) throws(CallFailure) -> Authentication {
+    private func authenticateSimple(_ token: String, as given: String) throws(CallFailure)
+        -> Authentication
+    {
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
         // Only the canonical form of the index is valid: "+7" and "07" are not.
         guard parts.count == 2, !parts[0].isEmpty, let index = UInt64(parts[1]),
@@ -219,7 +222,8 @@ final class LoopAuth {
         cache(
             given,
             CachedToken(
-                caller: caller, validUntil: nextRenewal, expirySeconds: claims.expiresAt, keyGeneration: generation))
+                caller: caller, validUntil: nextRenewal, expirySeconds: claims.expiresAt,
+                keyGeneration: generation))
         return .caller(caller)
     }
 

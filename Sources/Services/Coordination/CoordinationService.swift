@@ -85,7 +85,8 @@ final class CoordinationService {
             $0.compare = [KeyQueue.compare(leader.key, createRevision: leader.revision)]
             $0.success = [.put(put)]
         }
-        router.callInternally(.txn, proclamation, for: call) { [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
+        router.callInternally(.txn, proclamation, for: call) {
+            [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
             if case .success(let found) = result, !found.succeeded {
                 if call.isOpen { call.finish(EtcdError.electionNotLeader.status) }
                 return
@@ -111,7 +112,8 @@ final class CoordinationService {
     private func resign(_ call: any ServiceCall, _ request: ResignRequest) throws(CallFailure) {
         guard let leader = request.leader else { throw CallFailure(.leaderFieldMissing) }
         let deletion = KeyQueue.deletion(of: leader.key, leader.revision)
-        router.callInternally(.txn, deletion, for: call) { [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
+        router.callInternally(.txn, deletion, for: call) {
+            [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
             respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }

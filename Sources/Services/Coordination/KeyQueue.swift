@@ -104,7 +104,8 @@ package final class KeyQueue {
             request.failure.append(
                 .txn(.with { ($0.compare, $0.failure) = ([isSame], [.put(put)]) }))
         }
-        router.callInternally(.txn, request, for: call) { [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
+        router.callInternally(.txn, request, for: call) {
+            [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
             switch result {
             case .success(let response): didEnter(response)
             case .failure(let status): fail(status)
@@ -138,7 +139,8 @@ package final class KeyQueue {
         var request = KeyQueue.oldest(under: prefix, keysOnly: true)
         request.sortOrder = .descend
         request.maxCreateRevision = createRevision - 1
-        router.callInternally(.range, request, for: call) { [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
+        router.callInternally(.range, request, for: call) {
+            [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let response):
@@ -160,7 +162,9 @@ package final class KeyQueue {
             case .success(let response) where response.isCanceled && response.compactRevision == 0:
                 fail(RPCStatus(.unknown, response.cancelReason))
             case .success(let response):
-                guard response.isCanceled || response.events.contains(where: \.isDelete) else { return }
+                guard response.isCanceled || response.events.contains(where: \.isDelete) else {
+                    return
+                }
                 stopWatching()
                 waitForOlder()
             case .failure(let status): fail(status)
@@ -177,7 +181,8 @@ package final class KeyQueue {
     /// Checks that the caller's key still exists: its lease may have expired during the wait.
     private func verifyOwnKey() {
         let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
-        router.callInternally(.range, request, for: call) { [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
+        router.callInternally(.range, request, for: call) {
+            [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let response):
@@ -196,7 +201,8 @@ package final class KeyQueue {
         isFinished = true
         onAcquired(
             Entry(
-                key: key, createRevision: createRevision, lease: lease, enqueueHeader: enqueueHeader,
+                key: key, createRevision: createRevision, lease: lease,
+                enqueueHeader: enqueueHeader,
                 acquireHeader: acquireHeader))
     }
 

@@ -22,8 +22,7 @@ final class MemoryQueue {
 
     static let intervalMilliseconds: UInt64 = 10
 
-    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64)
-    {
+    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64) {
         (self.memory, self.environment, self.timeoutMilliseconds) = (
             memory, environment, timeoutMilliseconds
         )

@@ -48,7 +48,8 @@ final class QueryService {
         // The worker's process, SQLite's memory, and one row on both sides of the socket.
         let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.memory.capacity / 3)
         guard context.memory.admitsLarge(bytes),
-            context.queries.isIdle || context.memory.admits(longLived: bytes, isLightlyLoaded: false)
+            context.queries.isIdle
+                || context.memory.admits(longLived: bytes, isLightlyLoaded: false)
         else {
             context.note(.queryRefused, of: call)
             throw CallFailure(status(of: .tooMany))

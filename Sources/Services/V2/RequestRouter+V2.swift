@@ -104,7 +104,9 @@ extension RequestRouter {
         command.time = context.environment.wallClockNanoseconds
         command.login = client.login
         command.hasDiscoveryToken = client.token != nil
-        guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unsupportedByMember) }
+        guard !context.status.hasMemberWithoutV2 else {
+            throw CallFailure(Self.unsupportedByMember)
+        }
         let byteCount = command.escapedByteCount
         guard byteCount <= context.limits.responseBytesMax else {
             context.note(.tooLarge, of: call)
@@ -191,7 +193,9 @@ extension RequestRouter {
     }
 
     /// Checks a client's permission on local state; returns the refusal, or an empty response if access is granted.
-    func authorizeV2(_ need: V2AccessRequirement, by client: V2Client) throws(CallFailure) -> V2Response {
+    func authorizeV2(_ need: V2AccessRequirement, by client: V2Client) throws(CallFailure)
+        -> V2Response
+    {
         try readingV2(need, by: client) { _ throws(V2Failure) in .empty }
     }
 
@@ -206,9 +210,12 @@ extension RequestRouter {
             return nil
         }
         let call = callV2(client, completion)
-        let read = { [self] () throws(CallFailure) in replicaClient.complete(call, try body().encoded()) }
+        let read = { [self] () throws(CallFailure) in
+            replicaClient.complete(call, try body().encoded())
+        }
         do throws(CallFailure) {
-            try isLocal ? reads.pacer.postpone(call, read) : replicaClient.whenLinearizable(call, read)
+            try isLocal
+                ? reads.pacer.postpone(call, read) : replicaClient.whenLinearizable(call, read)
         } catch {
             call.finish(error.status)
         }
@@ -235,7 +242,8 @@ extension RequestRouter {
 
     /// Reads the tree after checking the client's permission in the same state.
     package func readingV2(
-        _ need: V2AccessRequirement, by client: V2Client, _ body: (V2Reader) throws(V2Failure) -> V2Response
+        _ need: V2AccessRequirement, by client: V2Client,
+        _ body: (V2Reader) throws(V2Failure) -> V2Response
     ) throws(CallFailure) -> V2Response {
         if let token = client.token, token.grants(need) { return try readingV2(body) }
         let isAdministrator = try admitV2(client)

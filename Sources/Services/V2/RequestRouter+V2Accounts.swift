@@ -31,9 +31,11 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> (any ServiceCall)? {
         respondV2(isLinearizable: false, by: client, completion) { [self] () throws(CallFailure) in
-            let read = { (reader: V2Reader) throws(V2Failure) in try reader.response(about: account) }
+            let read = { (reader: V2Reader) throws(V2Failure) in try reader.response(about: account)
+            }
             let response =
-                account == .authEnabled ? try readingV2(read) : try readingV2(.root, by: client, read)
+                account == .authEnabled
+                ? try readingV2(read) : try readingV2(.root, by: client, read)
             try admitV2(responseBytes: response.body.count, for: client)
             return response
         }

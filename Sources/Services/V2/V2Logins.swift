@@ -78,7 +78,8 @@ package final class V2Logins {
     }
 
     private func completeLogin(
-        _ result: Result<DecodedAuthenticateResponse, RPCStatus>, _ digest: [UInt8], asOf revision: UInt64,
+        _ result: Result<DecodedAuthenticateResponse, RPCStatus>, _ digest: [UInt8],
+        asOf revision: UInt64,
         _ load: ConnectionLoad?, name: String
     ) -> Result<V2Client, V2Refusal> {
         switch result {

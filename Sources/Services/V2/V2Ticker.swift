@@ -30,7 +30,9 @@ package final class V2Ticker {
     /// Polls now, and then periodically until the ticker is released.
     package func run() {
         check()
-        context.environment.after(milliseconds: Self.intervalMilliseconds) { [weak self] in self?.run() }
+        context.environment.after(milliseconds: Self.intervalMilliseconds) { [weak self] in
+            self?.run()
+        }
     }
 
     private func check() {
@@ -48,7 +50,9 @@ package final class V2Ticker {
         let isLeading = context.status.leader == context.identity.memberID
         // The leader may run a release without API v2, which cannot expire keys.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
-        let due = min(nextExpiry, written.time + V2Limits.timeLagMax) + (isLeading ? 0 : Self.followerDelayNanoseconds)
+        let due =
+            min(nextExpiry, written.time + V2Limits.timeLagMax)
+            + (isLeading ? 0 : Self.followerDelayNanoseconds)
         guard time >= due || isNewTerm && isLeading else { return }
         term = context.status.term
         var command = V2Command(.expire, V2Path(.keys, names: []))

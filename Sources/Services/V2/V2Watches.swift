@@ -71,7 +71,8 @@ package final class V2Watches {
     ///   - end: called once, when the watch finishes.
     /// - Returns: the error if the watch is refused; otherwise nil.
     package func begin(
-        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client, from index: Int64,
+        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client,
+        from index: Int64,
         isStream: Bool, begin: (Int64, V2Watch) -> Void, send: @escaping ([UInt8]) -> Bool,
         end: @escaping () -> Void
     ) throws(CallFailure) -> V2Error? {
@@ -97,7 +98,8 @@ package final class V2Watches {
         if let refusal = response.error { return refusal }
         if byteCount > 0 { try router.admitV2(responseBytes: byteCount, for: client) }
         let watch = V2Watch(
-            interest, isStream: isStream, next: max(index, response.index + 1), send: send, end: end)
+            interest, isStream: isStream, next: max(index, response.index + 1), send: send, end: end
+        )
         watch.clientAddress = client.remoteAddress ?? ""
         begin(response.index, watch)
         // If the replay was cut short, the client watches again from the index after the last event.

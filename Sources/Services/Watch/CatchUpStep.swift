@@ -52,7 +52,8 @@ final class CatchUpStep {
 
     /// Requires `start <= end`.
     init(
-        _ watchers: [Watcher], from start: Int64, through end: Int64, matchesMax: Int, bytesMax: Int,
+        _ watchers: [Watcher], from start: Int64, through end: Int64, matchesMax: Int,
+        bytesMax: Int,
         memory: ClientMemory
     ) {
         self.bytesMax = bytesMax

@@ -40,7 +40,8 @@ extension WatchHub {
         let start = outOfTurnBudget > 0 ? first.nextRevision : lowest
         let step = CatchUpStep(
             ready.filter { $0.nextRevision >= start }, from: start, through: delivered,
-            matchesMax: limits.catchUpMatchesMax, bytesMax: limits.stepBytesMax, memory: memory.memory
+            matchesMax: limits.catchUpMatchesMax, bytesMax: limits.stepBytesMax,
+            memory: memory.memory
         )
         step.isOutOfTurn = start != lowest
         read(step)
@@ -77,7 +78,8 @@ extension WatchHub {
     private func catchUp(_ step: CatchUpStep) {
         pausedStep = nil
         do throws(StorageError) {
-            let compactedRevision = try store.read { (reader, state) throws(StorageError) -> Int64? in
+            let compactedRevision = try store.read {
+                (reader, state) throws(StorageError) -> Int64? in
                 guard step.position.main >= state.compacted else { return state.compacted }
                 try step.read(reader)
                 return nil
@@ -129,7 +131,9 @@ extension WatchHub {
                 continue
             }
             let events = eventIndexes.map { step.events[Int($0)] }
-            guard eventIndexes.isEmpty || admits(events.byteCount, charged: step.eventBytes, for: watcher)
+            guard
+                eventIndexes.isEmpty
+                    || admits(events.byteCount, charged: step.eventBytes, for: watcher)
             else {
                 isWaitingForMemory = true
                 waiting.append(watcher)

@@ -36,7 +36,8 @@ extension WatchHub {
         for watcher in touched {
             swap(&eventIndexes, &watcher.pending)
             defer {
-                eventIndexes.removeAll(keepingCapacity: eventIndexes.capacity <= WatchLimits.retainedMatchesMax)
+                eventIndexes.removeAll(
+                    keepingCapacity: eventIndexes.capacity <= WatchLimits.retainedMatchesMax)
                 swap(&eventIndexes, &watcher.pending)
             }
             guard let first = eventIndexes.first, !watcher.isCanceled else { continue }
@@ -56,7 +57,9 @@ extension WatchHub {
             while start < eventIndexes.count {
                 let revision = batch.revision(at: eventIndexes[start])
                 var end = start + 1
-                while end < eventIndexes.count, batch.revision(at: eventIndexes[end]) == revision { end += 1 }
+                while end < eventIndexes.count, batch.revision(at: eventIndexes[end]) == revision {
+                    end += 1
+                }
                 let isEncoded = encoder.encode(
                     eventIndexes[start..<end], withPrevious: watcher.wantsPrevious, into: &fields)
                 guard isEncoded, admits(fields.byteCount, for: watcher) else {
@@ -242,7 +245,9 @@ private struct BatchEncoder {
 }
 
 extension EventBatch {
-    fileprivate func revision(at eventIndex: Int32) -> Int64 { events[Int(eventIndex)].record.revision.main }
+    fileprivate func revision(at eventIndex: Int32) -> Int64 {
+        events[Int(eventIndex)].record.revision.main
+    }
 }
 
 extension ChangeEvent {

@@ -16,8 +16,11 @@ final class WatchService {
     private var reviewed: AuthMark?
     let hub: WatchHub
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub) {
-        (self.context, self.replicaClient, self.auth, self.hub) = (context, replicaClient, auth, hub)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub)
+    {
+        (self.context, self.replicaClient, self.auth, self.hub) = (
+            context, replicaClient, auth, hub
+        )
         admissions = WatchAdmissions(context, replicaClient)
     }
 

@@ -26,7 +26,8 @@ package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
             }
         }
         let isPath = prefix.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
-        guard (3...63).contains(bucket.utf8.count), hasValidCharacters, isPath, !prefix.hasPrefix("/"),
+        guard (3...63).contains(bucket.utf8.count), hasValidCharacters, isPath,
+            !prefix.hasPrefix("/"),
             prefix.utf8.count <= Self.prefixBytesMax
         else { throw Self.formatError }
         self.bucket = String(bucket)

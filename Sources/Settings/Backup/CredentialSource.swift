@@ -225,16 +225,23 @@ struct CredentialChain {
         let found: CredentialSource?
         let requirement: String
         switch name {
-        case "Environment": (found, requirement) = (try environmentKey(), "AWS_ACCESS_KEY_ID is not set")
+        case "Environment":
+            (found, requirement) = (try environmentKey(), "AWS_ACCESS_KEY_ID is not set")
         case "EcsContainer":
-            (found, requirement) = (try container(), "no AWS_CONTAINER_CREDENTIALS_* variable is set")
+            (found, requirement) = (
+                try container(), "no AWS_CONTAINER_CREDENTIALS_* variable is set"
+            )
         case "Ec2InstanceMetadata":
-            (found, requirement) = (try instance(isRequested: true), "AWS_EC2_METADATA_DISABLED is true")
+            (found, requirement) = (
+                try instance(isRequested: true), "AWS_EC2_METADATA_DISABLED is true"
+            )
         default:
             throw profile.error(
                 "credential_source must be Environment, EcsContainer or Ec2InstanceMetadata")
         }
-        guard let found else { throw profile.error("credential_source is \(name), but \(requirement)") }
+        guard let found else {
+            throw profile.error("credential_source is \(name), but \(requirement)")
+        }
         return found
     }
 

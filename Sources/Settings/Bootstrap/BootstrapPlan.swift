@@ -36,7 +36,8 @@ package enum BootstrapPlan: Equatable, Sendable {
         if !joins { try configuration.checkAdvertisedURLs(of: own) }
         let view = PeerView(configuration, own, running)
         switch StartDecision(StartFacts(store: store, joins: joins, peers: view.finding)) {
-        case .bootstrap: return .bootstrap(view.initialIdentity, members: configuration.initialMemberRows)
+        case .bootstrap:
+            return .bootstrap(view.initialIdentity, members: configuration.initialMemberRows)
         case .askPeers: return .retry
         case .join: return .join(view.listedIdentity, members: view.rows)
         case .rejoin:

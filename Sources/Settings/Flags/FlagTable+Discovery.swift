@@ -71,7 +71,8 @@ extension FlagTable {
         discoveryFlag(
             "cert", "", .text(\.discovery.registry.certFile),
             "Client certificate for the discovery service."),
-        discoveryFlag("key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
+        discoveryFlag(
+            "key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
         discoveryFlag(
             "insecure-skip-tls-verify", "false",
             .boolean(\.discovery.registry.insecureSkipTLSVerify),
@@ -86,7 +87,8 @@ extension FlagTable {
         discoveryFlag(
             "user", "", .text(\.discovery.registry.user),
             "User for the discovery service, as NAME or NAME:PASSWORD."),
-        discoveryFlag("password", "", .text(\.discovery.registry.password), "Password for --discovery-user."),
+        discoveryFlag(
+            "password", "", .text(\.discovery.registry.password), "Password for --discovery-user."),
         ignored("dial-timeout", "2s"), ignored("keepalive-time", "2s"),
         ignored("keepalive-timeout", "6s"),
     ]
@@ -103,6 +105,7 @@ extension FlagTable {
     private static func ignored(_ name: String, _ defaultText: String) -> Flag {
         Flag(
             "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText, .other,
-            .withoutEffect(shortLivedRequests), .anyDuration, "Accepted for compatibility with etcd.")
+            .withoutEffect(shortLivedRequests), .anyDuration,
+            "Accepted for compatibility with etcd.")
     }
 }

@@ -101,7 +101,8 @@ extension FlagTable {
             key: "peer-transport-security.skip-client-san-verification", default: "false",
             .security, former: ["experimental-peer-skip-client-san-verification"],
             .boolean(\.peerTLS.skipsClientSANVerification),
-            "Skip checking a peer's address against the SANs of its certificate. \(impersonationWarning)"),
+            "Skip checking a peer's address against the SANs of its certificate. \(impersonationWarning)"
+        ),
         Flag(
             "peer-crl-file", key: nil, default: "", .security,
             .text(\.peerTLS.crlFile),

@@ -120,7 +120,8 @@ package final class PageReplay {
         if slots[slot].page != page {
             addHash(of: slot)
             try writeBack(slot)
-            let destination = UnsafeMutableRawBufferPointer(start: bytes, count: PageLimits.pageBytes)
+            let destination = UnsafeMutableRawBufferPointer(
+                start: bytes, count: PageLimits.pageBytes)
             let count = try onDisk { () throws(DiskError) in
                 isNew ? 0 : try file.read(into: destination, at: Self.offset(of: page))
             }

@@ -137,7 +137,8 @@ package struct RevisionClock {
         defer { (offset, hasLabeled) = (nil, false) }
         guard hasLabeled else { return Evaluation() }
         let majority = max(0, (reading.wall + reading.peerLead) / 1000)
-        return Evaluation(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)])
+        return Evaluation(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)]
+        )
     }
 }
 

@@ -45,7 +45,8 @@ public struct CompactionHash: Equatable, Sendable {
     fileprivate var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Self.byteCount)
-        for number in [previousRevision, revision, next, Int64(checksum.value), checksum.byteCount] {
+        for number in [previousRevision, revision, next, Int64(checksum.value), checksum.byteCount]
+        {
             withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) }
         }
         return bytes

@@ -55,7 +55,9 @@ public final class HistoryWriter {
         formerRow.clear()
         bind(updateKey, key, record)
         try updateKey.run()
-        if let (position, createRevision, _, _) = formerRow.numbers { return (position, createRevision) }
+        if let (position, createRevision, _, _) = formerRow.numbers {
+            return (position, createRevision)
+        }
         bind(insertKey, key, record)
         try insertKey.run()
         return nil

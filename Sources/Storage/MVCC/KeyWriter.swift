@@ -92,7 +92,8 @@ public final class KeyWriter {
         #endif
         if encoder.accepts(value) {
             let previous = try encoder.bases.reference(of: former?.revision.rawValue ?? 0)
-            insertLog.bind(7, text: try encoder.encode(value, at: position.rawValue, after: previous))
+            insertLog.bind(
+                7, text: try encoder.encode(value, at: position.rawValue, after: previous))
         } else {
             insertLog.bind(7, value)
         }

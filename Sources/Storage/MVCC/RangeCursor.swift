@@ -80,7 +80,9 @@ public final class RangeCursor {
     private func resume(at suspendedKey: [UInt8]) throws(StorageError) {
         suspendedAt = nil
         suspendedKey.withUnsafeBytes { statement.bind(1, copying: $0) }
-        guard try statement.step(), key.elementsEqual(suspendedKey) else { throw KeyReader.missingRowError }
+        guard try statement.step(), key.elementsEqual(suspendedKey) else {
+            throw KeyReader.missingRowError
+        }
     }
 
     /// The key under the cursor.

@@ -47,7 +47,8 @@ extension PageStore {
                 throw .incompatible(file: "log", found: "entry \(index) has format \(version)")
             }
             var reader = ByteReader(start, count: all.count)
-            guard let entry = EntryHeader(&reader), var body = buffer.decompress(entry, &reader) else {
+            guard let entry = EntryHeader(&reader), var body = buffer.decompress(entry, &reader)
+            else {
                 throw Self.malformed(index, "no header, or another length")
             }
             var state = batches.tip

@@ -61,7 +61,8 @@ extension PageStore {
     }
 
     private func scrubRun(
-        _ first: UInt32, _ count: Int, _ buffer: UnsafeMutableRawPointer, _ result: inout ScrubResult
+        _ first: UInt32, _ count: Int, _ buffer: UnsafeMutableRawPointer,
+        _ result: inout ScrubResult
     ) throws(StorageError) {
         let expected = expected(first, count)
         let isRead = try readPages(first, count, to: buffer)
@@ -115,7 +116,8 @@ extension PageStore {
     ///
     /// It does not if the file may have changed during the read, or if a version of the page is in memory: a running or
     /// interrupted checkpoint may have written that version, and the next checkpoint rewrites the page anyway.
-    private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool {
+    private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool
+    {
         let slot = table[page]
         return withLock { shared in
             !shared.file.isTaken && shared.file.base == before && !slot.pointee.isSuspect

@@ -32,7 +32,9 @@ struct ResidualPages {
     ) {
         lastAttemptPin = oldest
         pages.removeAll { page in
-            guard buffers.releaseVersions(of: page, base: base, oldest: oldest, table) else { return false }
+            guard buffers.releaseVersions(of: page, base: base, oldest: oldest, table) else {
+                return false
+            }
             table[page].pointee.isResidual = false
             return true
         }

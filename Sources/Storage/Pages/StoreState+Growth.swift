@@ -7,6 +7,7 @@ extension StoreState {
         let pageBytes = UInt64(pageCount) << PageLimits.pageShift
         let sideBytes = UInt64(pageCount) * UInt64(SideFile.entryBytes)
         let currentBytes = try onDisk { () throws(DiskError) in try database.size() }
-        return pageBytes - min(pageBytes, currentBytes) + sideBytes - min(sideBytes, try side.size())
+        return pageBytes - min(pageBytes, currentBytes) + sideBytes
+            - min(sideBytes, try side.size())
     }
 }

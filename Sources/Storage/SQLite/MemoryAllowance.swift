@@ -56,8 +56,11 @@ package final class MemoryAllowance {
         var methods = system.pointee
         methods.xMalloc = { count in
             let system = MemoryAllowance.system
-            guard let remaining = MemoryAllowance.current else { return system.pointee.xMalloc(count) }
-            guard remaining.pointee >= Int(count), let allocation = system.pointee.xMalloc(count) else {
+            guard let remaining = MemoryAllowance.current else {
+                return system.pointee.xMalloc(count)
+            }
+            guard remaining.pointee >= Int(count), let allocation = system.pointee.xMalloc(count)
+            else {
                 return nil
             }
             remaining.pointee -= Int(system.pointee.xSize(allocation))

@@ -100,7 +100,9 @@ public final class PageRepair {
             guard Self.apply(&body, to: &outdated[position].image.bytes) else { return false }
         }
         for position in outdated.indices
-        where outdated[position].image.index < index && outdated[position].image.page > entry.pageCount {
+        where outdated[position].image.index < index
+            && outdated[position].image.page > entry.pageCount
+        {
             outdated[position].isCut = true
         }
         return true

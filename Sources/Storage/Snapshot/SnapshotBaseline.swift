@@ -98,7 +98,9 @@ public struct SnapshotBaseline: Equatable, Sendable {
         let read = bytes.withUnsafeBytes { all -> SnapshotBaseline? in
             guard let start = all.baseAddress else { return nil }
             var reader = ByteReader(start, count: all.count)
-            guard let baseline = SnapshotBaseline(&reader), reader.remaining == 0 else { return nil }
+            guard let baseline = SnapshotBaseline(&reader), reader.remaining == 0 else {
+                return nil
+            }
             return baseline
         }
         guard let read else { return nil }

@@ -85,7 +85,8 @@ enum SnapshotChunk {
                     let mixed = reader.integer(UInt64.self),
                     let stored = reader.integer(UInt16.self),
                     stored > 0, stored <= PageLimits.pageBytes,
-                    let bytes = reader.bytes(Int(stored)), decompress(bytes, Int(stored), to: buffer)
+                    let bytes = reader.bytes(Int(stored)),
+                    decompress(bytes, Int(stored), to: buffer)
                 else { throw malformed("a page is cut short") }
                 let hash = SideFile.mix(mixed, index)
                 guard PageHash.hash(page: page, buffer) == hash else {

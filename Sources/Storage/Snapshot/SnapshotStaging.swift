@@ -144,7 +144,8 @@ public final class SnapshotStaging {
         let incomingPages = Int(state.pageCount) - Int(base.pageCount) - Int(pages.count)
         try checkSpace(
             for: state,
-            reserving: UInt64(max(0, incomingPages) * StagedPages.recordBytes + LogLimits.segmentBytes))
+            reserving: UInt64(
+                max(0, incomingPages) * StagedPages.recordBytes + LogLimits.segmentBytes))
         attempt = state
         pages.reserve(pageCount: state.pageCount)
     }
@@ -250,7 +251,8 @@ public final class SnapshotStaging {
             throw .disk(error)
         }
         let manifest = SnapshotManifest(
-            isComplete: isComplete, base: base, state: newest, records: pages.count, baseline: baseline)
+            isComplete: isComplete, base: base, state: newest, records: pages.count,
+            baseline: baseline)
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {

@@ -86,7 +86,8 @@ final class StagedPages {
     ) throws(StorageError) -> SnapshotPageHeader? {
         let recordNumber = recordNumbers[Int(page) - 1]
         precondition(recordNumber > 0, "page \(page) is not staged")
-        guard try buffer.read(file, from: recordNumber - 1, count: 1), let header = buffer.header(0),
+        guard try buffer.read(file, from: recordNumber - 1, count: 1),
+            let header = buffer.header(0),
             header.page == page
         else { return nil }
         output.copyMemory(from: buffer.page(0), byteCount: PageLimits.pageBytes)

@@ -114,7 +114,9 @@ extension LogStore {
     }
 
     /// Whether the disk has space for `count` more segments plus `bytes`; callable from any thread.
-    public func hasSpace(forSegments count: Int, reserving bytes: UInt64) throws(StorageError) -> Bool {
+    public func hasSpace(forSegments count: Int, reserving bytes: UInt64) throws(StorageError)
+        -> Bool
+    {
         let free = try onDisk { () throws(DiskError) in try disk.freeBytes(directory) }
         return free >= bytes + UInt64(count * options.segmentBytes)
     }

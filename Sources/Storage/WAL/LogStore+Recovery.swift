@@ -38,7 +38,8 @@ extension LogStore {
         let payloadMax = LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
         guard (found.intent?.count ?? 0) <= payloadMax else {
             throw .incompatible(
-                file: directory, found: "an intent larger than \(payloadMax), a quarter of a segment")
+                file: directory,
+                found: "an intent larger than \(payloadMax), a quarter of a segment")
         }
         guard found.hardState.commit <= found.table.last else {
             throw .corrupt(

@@ -72,7 +72,8 @@ struct SegmentScan {
         let begun = try frameHeader(at: offset)
         try checkReadable(offset, LogFrameHeader.bytes)
         let bodyOffset = offset + LogFrameHeader.bytes
-        guard let frame = begun, frame.salt == header?.salt, frame.bodyBytes <= size - bodyOffset else {
+        guard let frame = begun, frame.salt == header?.salt, frame.bodyBytes <= size - bodyOffset
+        else {
             return nil
         }
         let span = try fill(bodyOffset, frame.bodyBytes)
@@ -207,7 +208,8 @@ struct SegmentScan {
                 try file.read(into: &part, at: UInt64(position))
             } catch {
                 let isKnown = unreadable.contains(block)
-                guard error.isMediaError, isKnown || unreadable.count < LogLimits.unreadableBlocksMax
+                guard error.isMediaError,
+                    isKnown || unreadable.count < LogLimits.unreadableBlocksMax
                 else { throw .disk(error) }
                 if !isKnown { unreadable.append(block) }
                 failure = error

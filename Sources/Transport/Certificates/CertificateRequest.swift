@@ -40,7 +40,8 @@ package struct CertificateRequest {
         let names = [("O", "martlet"), ("CN", commonName)].filter { !$0.1.isEmpty }
         let succeeded =
             X509_set_version(created, 2) == 1
-            && ASN1_INTEGER_set_uint64(X509_get_serialNumber(created), .random(in: 1..<1 << 63)) == 1
+            && ASN1_INTEGER_set_uint64(X509_get_serialNumber(created), .random(in: 1..<1 << 63))
+                == 1
             && X509_gmtime_adj(X509_getm_notBefore(created), -backdatedSeconds) != nil
             && X509_time_adj_ex(X509_getm_notAfter(created), Int32(clamping: days), 0, nil) != nil
             && X509_set_pubkey(created, key.handle) == 1

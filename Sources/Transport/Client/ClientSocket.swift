@@ -211,7 +211,8 @@ final class ClientSocket {
     private func openTunnel(to target: ClientTarget, authorization: String?) throws(ClientError) {
         let authorizationHeader = authorization.map { "Proxy-Authorization: \($0)\r\n" } ?? ""
         let request = Array(
-            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\(authorizationHeader)\r\n".utf8
+            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\(authorizationHeader)\r\n"
+                .utf8
         )
         do {
             let buffer = UnsafeMutableRawBufferPointer.allocate(
@@ -301,7 +302,9 @@ final class ClientSocket {
                     send(descriptor, rest.baseAddress, rest.count, Int32(MSG_NOSIGNAL))
                 }
             if count < 0, ssl == nil, errno == EINTR { continue }
-            guard count > 0 else { throw .connection(reason: "the connection broke: \(lastErrorText())") }
+            guard count > 0 else {
+                throw .connection(reason: "the connection broke: \(lastErrorText())")
+            }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
     }

@@ -150,7 +150,8 @@ public final class GRPCClient {
             session, buffer.baseAddress?.assumingMemoryBound(to: UInt8.self), count)
         if let fault { throw .protocolError(reason: fault) }
         guard taken == count else {
-            throw .protocolError(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
+            throw .protocolError(
+                reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
         }
         // Send window updates now, so that the server does not stall on flow control.
         try flush()
@@ -241,7 +242,8 @@ public final class GRPCClient {
             case .needsMore: return
             case .message(let message): call.messages.append(message)
             case .tooLarge(let count): fault = "a message of \(count) bytes"
-            case .compressed, .unexpectedCompression: fault = "a compressed message, which was not asked for"
+            case .compressed, .unexpectedCompression:
+                fault = "a compressed message, which was not asked for"
             case .badFlag(let flag): fault = "a message with the flag \(flag)"
             }
         }

@@ -44,23 +44,27 @@ public enum HTTPClient {
             let response = try exchange(
                 with: destination, method, body: body, through: proxy, timeoutsMax: timeoutsMax,
                 reader: HTTPResponseReader(method: method, bytesMax: bytesMax), shouldContinue)
-            guard followsRedirects, HTTPDestination.redirectStatuses.contains(response.status) else {
+            guard followsRedirects, HTTPDestination.redirectStatuses.contains(response.status)
+            else {
                 return response
             }
             destination = try destination.redirected(to: response.header("location") ?? "")
         }
-        throw .protocolError(reason: "\(target.authority) redirects more than \(redirectsMax) times")
+        throw .protocolError(
+            reason: "\(target.authority) redirects more than \(redirectsMax) times")
     }
 
     /// Performs one request on a new connection.
     private static func exchange(
         with destination: HTTPDestination, _ method: String, body: [UInt8],
-        through proxy: ClientTarget?, timeoutsMax: Int, reader: HTTPResponseReader, _ shouldContinue: () -> Bool
+        through proxy: ClientTarget?, timeoutsMax: Int, reader: HTTPResponseReader,
+        _ shouldContinue: () -> Bool
     ) throws(ClientError) -> Response {
         let (target, path) = (destination.target, destination.path)
         let socket = try ClientSocket(to: target, speaking: "http/1.1", through: proxy)
         // Without a TLS tunnel, a proxy needs the absolute URL to route the request.
-        let requestTarget = proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
+        let requestTarget =
+            proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
         var lines = ["\(method) \(requestTarget) HTTP/1.1", "Host: \(target.hostHeader)"]
         lines += destination.headers.map { "\($0.0): \($0.1)" }
         if target.tls == nil, let authorization = proxy?.proxyAuthorization {

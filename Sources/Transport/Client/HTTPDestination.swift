@@ -30,7 +30,9 @@ struct HTTPDestination {
             guard ["http", "https"].contains(scheme), reference.hasPrefix("//") else {
                 throw redirectError("a URL that is neither http nor https")
             }
-            guard scheme == "https" || !isSecure else { throw redirectError("plain http from https") }
+            guard scheme == "https" || !isSecure else {
+                throw redirectError("plain http from https")
+            }
             isSecure = scheme == "https"
         }
         var next = self

@@ -56,7 +56,8 @@ final class HTTPResponseReader {
     private static let truncated = ClientError.protocolError(
         reason: "the server closed the connection before its HTTP response was complete")
 
-    private func parse(_ feed: (ChannelPipeline) -> Void) throws(ClientError) -> HTTPClient.Response?
+    private func parse(_ feed: (ChannelPipeline) -> Void) throws(ClientError) -> HTTPClient
+        .Response?
     {
         let channel = channel ?? openChannel()
         feed(channel.pipeline)

@@ -117,7 +117,8 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
             waiting = ByteBuffer()
             return nil
         }
-        let count = reader.remainingBodyBytes ?? waiting.withUnsafeReadableBytes { $0.endOfEmptyLine }
+        let count =
+            reader.remainingBodyBytes ?? waiting.withUnsafeReadableBytes { $0.endOfEmptyLine }
         return waiting.readSlice(length: min(count, waiting.readableBytes))
     }
 
@@ -153,7 +154,8 @@ extension UnsafeRawBufferPointer {
             // Skip to the next offset at which `\r\n\r\n` could end, given the current byte.
             switch self[offset] {
             case lf:
-                let isEnd = self[offset - 1] == cr && self[offset - 2] == lf && self[offset - 3] == cr
+                let isEnd =
+                    self[offset - 1] == cr && self[offset - 2] == lf && self[offset - 3] == cr
                 if isEnd { return offset + 1 }
                 offset += 2
             case cr: offset += 1

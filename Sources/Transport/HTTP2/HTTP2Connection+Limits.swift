@@ -58,7 +58,8 @@ extension HTTP2Connection {
         let isStream = call.kind == .bidi
         guard isStream ? !call.reader.isBetweenMessages : !call.isRemoteClosed else { return .max }
         // The timeout does not run while the server withholds flow-control window.
-        let since = call.mayReceive ? UInt64(isStream ? call.messageStartTime : call.startNanoseconds) : now
+        let since =
+            call.mayReceive ? UInt64(isStream ? call.messageStartTime : call.startNanoseconds) : now
         return since + UInt64(limits.requestTimeoutNanoseconds)
     }
 
@@ -140,7 +141,8 @@ extension HTTP2Connection {
     /// - Parameter call: the call whose stream was reset; nil if the server had already closed the stream.
     func resetReceived(_ call: RPCCall?) {
         // Count only resets of young calls: a client that shuts down may cancel thousands of older calls at once.
-        guard let call, lastReadNanoseconds - call.startNanoseconds < Limits.resetCountedNanoseconds else {
+        guard let call, lastReadNanoseconds - call.startNanoseconds < Limits.resetCountedNanoseconds
+        else {
             return
         }
         // Go clients reset the stream of each one-shot lease keepalive after reading its response. Such resets are not

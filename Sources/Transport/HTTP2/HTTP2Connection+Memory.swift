@@ -69,7 +69,8 @@ extension HTTP2Connection {
 
     /// Whether there is memory for another long-lived call.
     var admitsLongLivedCall: Bool {
-        calls.count <= Limits.guaranteedCalls || loop.memory.admits(longLived: 0, isLightlyLoaded: true)
+        calls.count <= Limits.guaranteedCalls
+            || loop.memory.admits(longLived: 0, isLightlyLoaded: true)
     }
 
     func refuseForMemory(_ call: RPCCall) {

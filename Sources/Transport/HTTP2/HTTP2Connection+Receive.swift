@@ -157,7 +157,8 @@ extension HTTP2Connection {
             refuse(
                 call, .methodNotAllowed,
                 RPCStatus(
-                    .internal, "the :method of a gRPC request is \(headers.extras.method), not POST"))
+                    .internal, "the :method of a gRPC request is \(headers.extras.method), not POST"
+                ))
             return
         }
         guard headers.contentType == .grpc else {

@@ -50,7 +50,9 @@ enum ListeningHost {
             default: [host]
             }
         return hosts.flatMap { host -> [SocketAddress] in
-            guard case .success(let found) = PeerResolver.systemAddresses(of: host) else { return [] }
+            guard case .success(let found) = PeerResolver.systemAddresses(of: host) else {
+                return []
+            }
             return found
         }
     }

@@ -63,7 +63,8 @@ extension LoopContext {
     private func cancelSlowClients() {
         let now = nowNanoseconds
         let holders = responseHolders.filter { $0.heldBytes > ClientMemory.smallBytesMax }
-        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where memory.isUnderPressure {
+        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes })
+        where memory.isUnderPressure {
             guard holder.cancelIfSlow(at: now) else { continue }
             memory.memory.record(.slowClient, client: holder.peer.address)
         }

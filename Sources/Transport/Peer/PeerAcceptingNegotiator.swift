@@ -136,9 +136,13 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         return .close(reply: encodeResponse(refusal, version: PeerHello.versions.upperBound, text))
     }
 
-    private func encodeResponse(_ refusal: PeerRefusal?, version: UInt16, _ text: String) -> ByteBuffer {
-        PeerHelloResponse(refusal: refusal, version: version, identity: settings.identity, text: text)
-            .encoded
+    private func encodeResponse(_ refusal: PeerRefusal?, version: UInt16, _ text: String)
+        -> ByteBuffer
+    {
+        PeerHelloResponse(
+            refusal: refusal, version: version, identity: settings.identity, text: text
+        )
+        .encoded
     }
 
     func reply(to fault: PeerFault) -> ByteBuffer? {

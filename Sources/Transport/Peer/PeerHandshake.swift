@@ -93,7 +93,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         }
         waitsForTLS = false
         // This is probably a client; `channelRead` relays it once the HTTP/2 preface arrives.
-        if event.applicationProtocol == "h2", event.inspection.fault == nil, negotiator.clientRelay != nil
+        if event.applicationProtocol == "h2", event.inspection.fault == nil,
+            negotiator.clientRelay != nil
         {
             return
         }

@@ -117,7 +117,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         isDelivering = true
         defer { isDelivering = false }
         do throws(PeerFault) {
-            while let connection, !isPaused, closeReason.text == nil, let frame = try decoder.next() {
+            while let connection, !isPaused, closeReason.text == nil, let frame = try decoder.next()
+            {
                 guard frame.kind != PeerWire.pingKind else { continue }
                 settings.handler.peerReceived(
                     connection, kind: frame.kind, payload: frame.payload)

@@ -103,13 +103,15 @@ enum ChainRules {
     }
 
     /// OpenSSL's verify callback for client certificates.
-    static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
+    static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
+        isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 
     /// OpenSSL's verify callback for server certificates.
-    static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
+    static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
+        isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_SERVER) ? 1 : 0
     }
@@ -169,7 +171,8 @@ enum ChainRules {
     ///
     /// Unlike Go, OpenSSL rejects anyExtendedKeyUsage and also requires matching key usage bits, which widely copied
     /// templates omit. OpenSSL checks the CA flag separately, so that check is unaffected.
-    private static func acceptByExtendedKeyUsage(_ context: OpaquePointer?, _ usage: Int32) -> Bool {
+    private static func acceptByExtendedKeyUsage(_ context: OpaquePointer?, _ usage: Int32) -> Bool
+    {
         guard X509_STORE_CTX_get_error(context) == X509_V_ERR_INVALID_PURPOSE,
             let certificate = X509_STORE_CTX_get_current_cert(context),
             X509_get_extended_key_usage(certificate) & UInt32(usage | XKU_ANYEKU) != 0

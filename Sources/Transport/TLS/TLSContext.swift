@@ -140,7 +140,8 @@ final class TLSContext: @unchecked Sendable {
 
     private func requireCertificate() {
         SSL_CTX_set_verify(
-            pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, ChainRules.clientVerifyCallback)
+            pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+            ChainRules.clientVerifyCallback)
     }
 
     private func loadRevocations(_ configuration: TLSConfiguration) throws(TransportError) {

@@ -224,7 +224,8 @@ import Testing
         #expect(try applier.apply(.auth(.disable), by: user("root")) == .applied)
         let put = PutRequest(key: "/b", lease: 7)
         #expect(try applier.apply(txn(.put(put)), by: .anonymous) == .applied)
-        #expect(try applier.apply(.leaseRevoke(LeaseRevokeRequest(id: 7)), by: .anonymous) == .applied)
+        #expect(
+            try applier.apply(.leaseRevoke(LeaseRevokeRequest(id: 7)), by: .anonymous) == .applied)
     }
 
     @Test("ranges: a permission of an old release on the empty key is one on nothing")

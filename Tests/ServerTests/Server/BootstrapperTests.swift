@@ -112,7 +112,8 @@ import TestSupport
             configuration: loadConfiguration(
                 "--name=b", "--initial-cluster-state=\(state)",
                 "--initial-advertise-peer-urls=http://b:1", "--initial-cluster=\(cluster)"
-            ).configuration, directory: directory, sendRequest: { _, kind, bytes in ask(kind, bytes) },
+            ).configuration, directory: directory,
+            sendRequest: { _, kind, bytes in ask(kind, bytes) },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         ).claim()
     }
@@ -129,7 +130,8 @@ import TestSupport
         // Then the right one counts, but not settings that name nobody else, as those without the flag do
         #expect(try claim("new", in: directory, cluster: "b=http://b:1") == stuck)
         let initialMember = try claim("new", in: directory)
-        #expect(Set(initialMember.initialMembers.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
+        #expect(
+            Set(initialMember.initialMembers.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
         #expect(initialMember.identity.clusterID != stuck.identity.clusterID)
         let joined = try claim("existing", in: directory, ask: Cluster().respond)
         #expect(joined.identity == Identity(clusterID: 0xc1, memberID: 7))

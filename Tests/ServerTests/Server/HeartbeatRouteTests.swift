@@ -8,7 +8,8 @@ import Testing
 
 @Suite("heartbeats behind entries")
 struct HeartbeatRouteTests {
-    private func takes(_ route: inout HeartbeatRoute, bytes: Int, _ bodies: [Message.Body]) -> Int? {
+    private func takes(_ route: inout HeartbeatRoute, bytes: Int, _ bodies: [Message.Body]) -> Int?
+    {
         let messages = bodies.map {
             Message(from: MemberID(1), to: MemberID(2), term: Term(1), body: $0)
         }

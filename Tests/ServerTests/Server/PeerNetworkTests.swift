@@ -122,7 +122,8 @@ import Transport
         let older: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         #expect(PeerProbe.response(to: older) == older)
         // What makes no sense does no harm.
-        probe.handleResponse(PeerProbe.response(to: PeerProbe.request(at: 5), timeOfDay: .min), now: 7)
+        probe.handleResponse(
+            PeerProbe.response(to: PeerProbe.request(at: 5), timeOfDay: .min), now: 7)
         probe.handleResponse(older, now: 7)
         #expect(counts.roundTripSeconds.snapshot().cumulative.last == 2)
     }

@@ -90,7 +90,8 @@ import Transport
         let network = PeerNetwork(
             identity: PeerIdentity(clusterID: 0xc1, memberID: 0xa1, name: "m"), group: group,
             tls: nil, inbox: ReplicaInbox(status: SharedStatus()),
-            directory: PeerDirectory([], ownID: 0xa1, isBootstrapping: false, status: SharedStatus()),
+            directory: PeerDirectory(
+                [], ownID: 0xa1, isBootstrapping: false, status: SharedStatus()),
             snapshots: exchange, metrics: metrics, logger: Self.logger, removed: {})
         // Given a fetch that finds nobody
         #expect(exchange.fetch(from: 2, urls: [], corruption: nil, over: network))

@@ -17,7 +17,8 @@ import Transport
         let (first, second) = (FakeCall(), FakeCall())
         let one = table.insert(first, .unary, deadline: Self.tick(1))
         let two = table.insert(
-            second, .stream(KeepAliveStream(call: second), requestNumber: 0), deadline: Self.tick(1))
+            second, .stream(KeepAliveStream(call: second), requestNumber: 0), deadline: Self.tick(1)
+        )
         #expect(one.loop == 3 && one != two)
         #expect(table.count == 2)
         let found = table.take(two)

@@ -161,7 +161,9 @@ import Transport
         for number in 0..<AuthLimits.cachedPasswordsMax { memory.add(digest(number), now: now) }
         #expect(memory.containsAndRenews(digest(0), now: now))
         memory.add(digest(AuthLimits.cachedPasswordsMax), now: now)
-        #expect(memory.containsAndRenews(digest(0), now: now) && !memory.containsAndRenews(digest(1), now: now))
+        #expect(
+            memory.containsAndRenews(digest(0), now: now)
+                && !memory.containsAndRenews(digest(1), now: now))
         #expect(memory.containsAndRenews(digest(2), now: now))
     }
 

@@ -103,7 +103,8 @@ import Transport
         case 3: return .compact(CompactionRequest(revision: rig.status.revision - 20))
         case 4:
             return .put(key, String(repeating: "v", count: .random(in: 0..<20_000, using: &random)))
-        default: return .put(key, String(repeating: "v", count: .random(in: 0..<90, using: &random)))
+        default:
+            return .put(key, String(repeating: "v", count: .random(in: 0..<90, using: &random)))
         }
     }
 

@@ -123,7 +123,8 @@ import Testing
         var (events, ends) = (0, 0)
         let refusal = try rig.router.v2.begin(
             V2WatchFilter(path, isRecursive: false),
-            V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false), by: nobody,
+            V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false),
+            by: nobody,
             from: 0, isStream: true, begin: { _, _ in },
             send: { _ in
                 events += 1

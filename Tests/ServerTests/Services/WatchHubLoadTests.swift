@@ -264,7 +264,8 @@ extension WatchWorld {
         Self.deliver(world)
         let live = try stream.responses().count { !$0.events.isEmpty }
         #expect((1..<20).contains(live))
-        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
+        #expect(
+            stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
         // Then the others read it from the store
         world.settle()
         let responses = try stream.responses()
@@ -273,6 +274,7 @@ extension WatchWorld {
             let revisions = Array(repeating: deleted, count: 1_000)
             #expect(events.compactMap { $0.kv?.modRevision } == revisions, "watch \(id)")
         }
-        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
+        #expect(
+            stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
     }
 }

@@ -37,7 +37,9 @@ package struct JSONNumber {
             guard !exponentDigits.isEmpty else { return nil }
             rest = rest.dropFirst(exponentDigits.count)
             // Clamp to avoid overflow; with an exponent this large, no nonzero value is a 64-bit integer.
-            for digit in exponentDigits { power = min(power * 10 + Int(digit - UInt8(ascii: "0")), 10_000) }
+            for digit in exponentDigits {
+                power = min(power * 10 + Int(digit - UInt8(ascii: "0")), 10_000)
+            }
             if isNegativeExponent { power = -power }
         }
         guard rest.isEmpty else { return nil }

@@ -98,7 +98,8 @@ package struct DescriptorTable: Sendable {
                     return .message(index)
                 }
             }
-            return MessageDescriptor(name: line[0], fields: fields, fieldIndexes: Self.indexesByName(fields))
+            return MessageDescriptor(
+                name: line[0], fields: fields, fieldIndexes: Self.indexesByName(fields))
         }
     }
 
@@ -129,7 +130,8 @@ package struct DescriptorTable: Sendable {
         let isRepeated = parts[2].hasPrefix("*")
         let type = isRepeated ? String(parts[2].dropFirst()) : parts[2]
         return FieldDescriptor(
-            name: name, number: number, type: scalars[type] ?? resolveType(type), isRepeated: isRepeated,
+            name: name, number: number, type: scalars[type] ?? resolveType(type),
+            isRepeated: isRepeated,
             oneof: names.count == 2 ? names[0] : nil, label: Array("\"\(name)\":".utf8))
     }
 

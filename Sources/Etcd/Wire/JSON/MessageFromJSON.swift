@@ -88,7 +88,9 @@ package struct MessageFromJSON {
             try object(table.messages[index], depth: depth + 1)
             wire.close()
         case .bytes:
-            guard let bytes = Base64.decode(try rawText(field)) else { throw badValue(field, start) }
+            guard let bytes = Base64.decode(try rawText(field)) else {
+                throw badValue(field, start)
+            }
             if keepsDefault || !bytes.isEmpty { wire.bytes(field.number, bytes) }
         case .string:
             let text = try rawText(field)

@@ -70,7 +70,8 @@ extension BucketAccess {
         }
         let body: [UInt8]
         do throws(S3Error) {
-            body = try sendRequest(role.service, "POST", "/", headers, body: form, isSTS: true, stopping)
+            body = try sendRequest(
+                role.service, "POST", "/", headers, body: form, isSTS: true, stopping)
         } catch .credentials(let reason) {
             throw .credentials("cannot assume the role \(role.arn): \(reason)")
         }

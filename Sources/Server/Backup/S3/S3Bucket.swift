@@ -182,9 +182,11 @@ struct S3Bucket {
             do throws(S3Error) {
                 let response = try sendRequestOnce(
                     method, name, query, body: body,
-                    timeoutsMax: failsFast || method == "GET" ? Self.shortTimeoutsMax : Self.timeoutsMax,
+                    timeoutsMax: failsFast || method == "GET"
+                        ? Self.shortTimeoutsMax : Self.timeoutsMax,
                     stopping: stopping)
-                if let result, !String(decoding: response.body, as: UTF8.self).contains("<\(result)")
+                if let result,
+                    !String(decoding: response.body, as: UTF8.self).contains("<\(result)")
                 {
                     throw S3Error.refused(
                         status: response.status, reason: "no \(result) in the response",
@@ -259,7 +261,8 @@ struct S3Bucket {
                 let fresh = try credentials.key(stopping: stopping)
                 if fresh != key {
                     return try sendRequestOnce(
-                        method, name, query, body: body, firstByteOnly: firstByteOnly, timeoutsMax: timeoutsMax,
+                        method, name, query, body: body, firstByteOnly: firstByteOnly,
+                        timeoutsMax: timeoutsMax,
                         replacementKey: fresh, stopping: stopping)
                 }
             }

@@ -113,9 +113,11 @@ extension Survey {
         let faults = peers.map { ConnectionFault($0.link.failure) }
         let client = member.clientFailure.map(ConnectionFault.init)
         // If peers are connected to the member, it is running but unresponsive, whatever its client port does.
-        let unresponsive: ConnectionFault? = links.contains(where: \.link.isConnected) ? .timedOut : nil
+        let unresponsive: ConnectionFault? =
+            links.contains(where: \.link.isConnected) ? .timedOut : nil
         let fault =
-            faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client ?? .timedOut
+            faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client
+            ?? .timedOut
         return (
             member.row.clientURLs.isEmpty && !fault.isListening ? "never started" : fault.label,
             fault, evidence
@@ -221,7 +223,8 @@ extension Survey {
                 "One-way partition: \(first.from) cannot connect to \(first.to), although \(first.to) can "
                 + "connect to \(first.from)."
         } else if let halfOpen = broken.first(where: \.link.isHalfOpen) {
-            summary = "One-way partition: packets from \(halfOpen.from) do not reach \(halfOpen.to)."
+            summary =
+                "One-way partition: packets from \(halfOpen.from) do not reach \(halfOpen.to)."
             evidence.append(
                 "\(halfOpen.from) receives the connection attempts of \(halfOpen.to), but its replies are lost."
             )

@@ -33,7 +33,8 @@ extension Survey {
         let uptime = Units.duration(seconds: Double(max(2, report.uptimeSeconds)))
         // A restart resets a member's own disconnect counts, which distinguishes it from a bad network.
         let hasRestarted =
-            report.uptimeSeconds < 300 && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }
+            report.uptimeSeconds < 300
+            && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }
         return Finding(
             .flapping, .risk,
             hasRestarted

@@ -62,7 +62,7 @@ extension Survey {
                 + (hasAlarm ? ["\"etcdctl alarm list\" names the member."] : []),
             fix:
                 "Check the disk, and see \"Corruption\" in Troubleshooting.md. "
-                    + "\"etcdctl alarm disarm\" clears the alarm."
+                + "\"etcdctl alarm disarm\" clears the alarm."
         )
     }
 

@@ -43,7 +43,11 @@ final class ClusterReporter: Sendable {
             // This also runs if the loop shuts down first.
             loop.scheduleTask(in: .milliseconds(Int64(pause))) {}.futureResult.whenComplete {
                 [self] result in
-                if case .success = result { begin(newPromise, on: loop) } else { newPromise.succeed([]) }
+                if case .success = result {
+                    begin(newPromise, on: loop)
+                } else {
+                    newPromise.succeed([])
+                }
             }
         }
         reports.hop(to: loop).assumeIsolated().whenSuccess(done)

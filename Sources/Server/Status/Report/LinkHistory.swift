@@ -26,7 +26,8 @@ struct LinkHistory {
     }
 
     func add(to report: inout LinkReport, now: UInt64) {
-        report.disconnects = Int64(disconnectTimes.count { now - $0 < Self.disconnectWindowMilliseconds })
+        report.disconnects = Int64(
+            disconnectTimes.count { now - $0 < Self.disconnectWindowMilliseconds })
         if let clone, now - clone.seen < Self.cloneWindowMilliseconds {
             report.cloneURL = clone.url
         }

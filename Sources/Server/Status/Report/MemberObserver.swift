@@ -179,7 +179,9 @@ final class MemberObserver: Sendable {
 
     private func addClients(to report: inout MemberReport) {
         let statistics = activity.statistics
-        guard let busiest = statistics.clients.max(by: { $0.value[0] < $1.value[0] }) else { return }
+        guard let busiest = statistics.clients.max(by: { $0.value[0] < $1.value[0] }) else {
+            return
+        }
         let total = statistics.clients.values.reduce(0.0) { $0 + Double($1[0]) }
         report.requestsPerSecond = Int64(total / statistics.seconds)
         report.busiestPerSecond = Int64(Double(busiest.value[0]) / statistics.seconds)

@@ -84,7 +84,9 @@ import Testing
         var member = participant(1)
         member.peerResponses = nil
         #expect(member.accept(order(for: 1, 1, 2)) != nil)
-        for other in [response(3, .running, cluster: cluster), response(3, .bootstrapping, cluster: 9)] {
+        for other in [
+            response(3, .running, cluster: cluster), response(3, .bootstrapping, cluster: 9),
+        ] {
             member.peerResponses = [response(2, .waiting), other]
             #expect(member.accept(order(for: 1, 1, 2)) != nil)
         }
@@ -115,7 +117,8 @@ import Testing
 
     private func step(_ responses: [ParticipantResponse?]) -> BootstrapStep {
         BootstrapStep(
-            responses.enumerated().map { (address: "p\($0.offset)", response: $0.element) }, token: "t")
+            responses.enumerated().map { (address: "p\($0.offset)", response: $0.element) },
+            token: "t")
     }
 
     /// The places that get orders, each for the seat that is there and for all initial members.
@@ -147,7 +150,8 @@ import Testing
             ClusterIdentity.memberID(
                 peerURLs: [.init(scheme: .http, host: "10.0.0.\(number)", port: 2380)], token: "t")
         }
-        let bootstrapping = response(1, .bootstrapping, cluster: ClusterIdentity.clusterID(memberIDs: ids))
+        let bootstrapping = response(
+            1, .bootstrapping, cluster: ClusterIdentity.clusterID(memberIDs: ids))
         #expect(ordered([bootstrapping, two]) == [1])
         #expect(step([response(1, .running, cluster: 8), nil]) == .done)
         for bad in [
@@ -179,7 +183,9 @@ import Testing
         changed.content = Bytes([1, 3])
         #expect(member.refusal(changed, .joinRequest, now: now) != nil)
         let stranger = JoinGate(.secret(Array("another secret!!".utf8)), challengeKey: [])
-        for other in [stranger, JoinGate(.certificate, challengeKey: []), JoinGate(.closed, challengeKey: [])] {
+        for other in [
+            stranger, JoinGate(.certificate, challengeKey: []), JoinGate(.closed, challengeKey: []),
+        ] {
             let request = other.request([1, 2], .joinRequest, to: challenge)
             #expect(member.refusal(request, .joinRequest, now: now) != nil)
         }

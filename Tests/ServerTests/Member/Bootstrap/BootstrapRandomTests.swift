@@ -46,7 +46,8 @@ private struct Town {
 
     static func participant(_ place: Int, _ number: UInt64) -> BootstrapParticipant {
         BootstrapParticipant(
-            name: "n\(place)", peerURLs: ["http://n\(place):1"], processNonce: number, hasLostData: false)
+            name: "n\(place)", peerURLs: ["http://n\(place):1"], processNonce: number,
+            hasLostData: false)
     }
 
     init(seed: UInt64) {
@@ -62,7 +63,8 @@ private struct Town {
     func response(_ place: Int) -> ParticipantResponse {
         var response = members[place].participant.response(challenge: Bytes())
         if let order = members[place].order {
-            response.state = begun.contains(order) && members[place].votes ? .running : .bootstrapping
+            response.state =
+                begun.contains(order) && members[place].votes ? .running : .bootstrapping
             response.clusterID = ClusterIdentity.clusterID(memberIDs: order)
         }
         return response
@@ -70,7 +72,9 @@ private struct Town {
 
     /// One round of "martlet found".
     mutating func command(_ initialMembers: [Int]) {
-        let responses = initialMembers.map { (address: "\($0)", response: chance(15) ? nil : response($0)) }
+        let responses = initialMembers.map {
+            (address: "\($0)", response: chance(15) ? nil : response($0))
+        }
         guard case .propose(let orders) = BootstrapStep(responses, token: "") else { return }
         letters += orders.map { Letter(member: initialMembers[$0.index], order: $0.proposal) }
     }
@@ -79,10 +83,15 @@ private struct Town {
         guard !letters.isEmpty else { return }
         let letter = letters.remove(at: Int.random(in: letters.indices, using: &random))
         // A member that has an order on its disk waits for none.
-        guard members[letter.member].order == nil || members[letter.member].participant.proposal != nil else {
+        guard
+            members[letter.member].order == nil
+                || members[letter.member].participant.proposal != nil
+        else {
             return
         }
-        members[letter.member].participant.peerResponses = members.indices.filter { $0 != letter.member }.map {
+        members[letter.member].participant.peerResponses = members.indices.filter {
+            $0 != letter.member
+        }.map {
             response($0)
         }
         if members[letter.member].participant.accept(letter.order) == nil {

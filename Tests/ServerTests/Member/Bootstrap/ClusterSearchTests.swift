@@ -74,7 +74,8 @@ import Testing
     func sight() throws {
         var member = try #require(try search(DataDirectory(path: "data", disk: disk)))
         let running = response(.running, cluster: 3)
-        #expect(member.evaluate(at: [("a", nil), ("b", running), ("c", running)]).running == [1, 2])
+        #expect(
+            member.evaluate(at: [("a", nil), ("b", running), ("c", running)]).running == [1, 2])
         let other = response(.running, cluster: 4)
         #expect(member.evaluate(at: [("b", running), ("c", other)]).running.isEmpty)
         let full = RPCStatus(.failedPrecondition, EtcdError.notCapable.rawValue)

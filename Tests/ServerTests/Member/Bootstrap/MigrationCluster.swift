@@ -118,7 +118,9 @@ struct MigrationCluster {
     }
 
     private mutating func work(_ place: Int) {
-        guard let duty = members[place].vote?.pendingAction else { return members[place].workEnds = nil }
+        guard let duty = members[place].vote?.pendingAction else {
+            return members[place].workEnds = nil
+        }
         guard let end = members[place].workEnds else {
             return members[place].workEnds = now + generator.next(below: 3000)
         }
@@ -164,7 +166,8 @@ struct MigrationCluster {
         for var letter in due {
             if let response = letter.response {
                 _ = change(letter.from) { $0.receive(response, to: letter.request, at: moment) }
-            } else if let response = change(letter.to, { $0.respond(to: letter.request, at: moment) })
+            } else if let response = change(
+                letter.to, { $0.respond(to: letter.request, at: moment) })
             {
                 letter.response = response
                 send(letter, isCalm: now > 20_000)

@@ -25,6 +25,8 @@ import Testing
         var plan = FetchPlan()
         #expect(plan.untrustedPages(nil) == nil && plan.untrustedPages(.pages([3])) == .pages([3]))
         plan.ended(.corrupt(file: "db", offset: 0, reason: "test"), now: Self.tick(0))
-        #expect(plan.untrustedPages(nil) == .everything && plan.untrustedPages(.pages([3])) == .everything)
+        #expect(
+            plan.untrustedPages(nil) == .everything
+                && plan.untrustedPages(.pages([3])) == .everything)
     }
 }

@@ -26,7 +26,8 @@ import Testing
     func beforeFounding() throws {
         let initialMember = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: true, status: SharedStatus())
-        let response = try #require(initialMember.respond(to: BootstrapRequest(), by: Self.identity))
+        let response = try #require(
+            initialMember.respond(to: BootstrapRequest(), by: Self.identity))
         #expect(response.isBootstrapping && response.members.isEmpty && response.clusterID == 0xc1)
         let joining = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 2, isBootstrapping: false, status: SharedStatus())
@@ -40,7 +41,8 @@ import Testing
         let initialMember = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, isUndecided: true,
             status: SharedStatus())
-        let response = try #require(initialMember.respond(to: BootstrapRequest(), by: Self.identity))
+        let response = try #require(
+            initialMember.respond(to: BootstrapRequest(), by: Self.identity))
         #expect(response.isBootstrapping && response.isUndecided)
         guard case .undecided = BootstrapVerdict(response, to: Self.identity) else {
             Issue.record("\(response)")
@@ -51,7 +53,8 @@ import Testing
         #expect(!BootstrapVerdict.allowsVoting([.agrees, .undecided, .none]))
         #expect(!BootstrapVerdict.allowsVoting([.undecided, .none]))
         initialMember.set([Self.row(1)], removed: [])
-        #expect(initialMember.respond(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
+        #expect(
+            initialMember.respond(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
     }
 
     /// What a founder without data makes of a member's word, as it comes over the wire.
@@ -140,7 +143,8 @@ import Testing
         "K10: who took part is noted of members only, and by one that has data and no tables, too")
     func participantsOfRestarted() throws {
         let rows = [1, 2].map(Self.row)
-        let directory = PeerDirectory(rows, ownID: 1, isBootstrapping: false, status: SharedStatus())
+        let directory = PeerDirectory(
+            rows, ownID: 1, isBootstrapping: false, status: SharedStatus())
         for id: UInt64 in 2...9 {
             directory.note(Self.message(from: id, .voteAnswer(granted: true)))
         }
@@ -246,7 +250,8 @@ import Testing
     func moved() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2), Self.row(3)], ownID: 1, isBootstrapping: false, status: status)
+            [Self.row(1), Self.row(2), Self.row(3)], ownID: 1, isBootstrapping: false,
+            status: status)
         directory.set([Self.row(1), Self.row(2), Self.row(3)], removed: [])
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func urls(_ id: UInt64) -> [String] {

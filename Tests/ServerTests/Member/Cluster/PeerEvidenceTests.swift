@@ -40,7 +40,9 @@ import Testing
         return own
     }
 
-    private func evidence(_ hello: PeerHello, _ own: Supersession.LocalState) -> Supersession.Evidence? {
+    private func evidence(_ hello: PeerHello, _ own: Supersession.LocalState) -> Supersession
+        .Evidence?
+    {
         Supersession(hello, to: own)?.evidence
     }
 
@@ -251,7 +253,8 @@ import Testing
         }
         #expect(responses == [.alreadyParticipated, .running])
         let participant = try ParticipantResponse(decoding: waiting.participantResponse.encoded())
-        guard case .noQuorum = BootstrapStep([(address: "m1", response: participant)], token: "") else {
+        guard case .noQuorum = BootstrapStep([(address: "m1", response: participant)], token: "")
+        else {
             Issue.record("martlet found would claim success")
             return
         }

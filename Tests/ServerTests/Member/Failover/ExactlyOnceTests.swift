@@ -164,14 +164,17 @@ import TestSupport
 
     @Test("only a request that may have changed something has a receipt, and responses are bounded")
     func receipts() {
-        func response(_ sequence: UInt64, bytes: Int, changed: Bool = true) -> ProposedBatch.Response {
+        func response(_ sequence: UInt64, bytes: Int, changed: Bool = true)
+            -> ProposedBatch.Response
+        {
             ProposedBatch.Response(
                 to: .member(5, sequence: sequence), .message(Array(repeating: 1, count: bytes)),
                 mayHaveChangedState: changed)
         }
         let limit = ReplicaLimits.receiptBytesPerEntryMax
         let responses = [
-            response(1, bytes: limit - 1), response(2, bytes: 1, changed: false), response(3, bytes: 2),
+            response(1, bytes: limit - 1), response(2, bytes: 1, changed: false),
+            response(3, bytes: 2),
             response(4, bytes: 1),
         ]
         let all = EntryReceipts(of: .zero, responses: responses)

@@ -9,7 +9,8 @@ import Testing
 @testable import Member
 
 @Suite struct BatchesInFlightTests {
-    private static func batch(_ index: UInt64, term: UInt64 = 1, responses: Int = 1) -> ProposedBatch
+    private static func batch(_ index: UInt64, term: UInt64 = 1, responses: Int = 1)
+        -> ProposedBatch
     {
         ProposedBatch(
             index: index, term: term, byteCount: 10,

@@ -63,7 +63,9 @@ struct CoalescerTests {
         reads.add(.reader(.replica))
         #expect(reads.beginRound(begun: 9, now: tick(5)) == nil, "one round at a time")
         reads.resolve(first, index: 3, begun: 9, now: tick(6))
-        #expect(reads.beginRound(begun: 9, now: tick(6)) == nil, "those of the first round will be back")
+        #expect(
+            reads.beginRound(begun: 9, now: tick(6)) == nil, "those of the first round will be back"
+        )
         #expect(reads.beginRound(begun: 14, now: tick(6)) != nil)
         #expect(reads.release(applied: 3).count == 1)
     }

@@ -177,7 +177,8 @@ import Testing
         let rig = try rig()
         let (view, workMax) = try nearlyDone(rig)
         func read(_ request: RangeRequest) throws -> [UInt8] {
-            try RangeOperation.inTxn(request, in: view, headerRevision: 2, newest: 2, responseBytes: 0)
+            try RangeOperation.inTxn(
+                request, in: view, headerRevision: 2, newest: 2, responseBytes: 0)
         }
         for request in [
             RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend),

@@ -36,7 +36,9 @@ import Testing
     @Test("K5: a member hears once that it was removed")
     func removed() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
-        let hears = [[2], [1, 2], [1, 2]].map { published.update([], removed: $0, declared: .anyNumber) }
+        let hears = [[2], [1, 2], [1, 2]].map {
+            published.update([], removed: $0, declared: .anyNumber)
+        }
         #expect(hears == [false, true, false])
     }
 
@@ -47,9 +49,12 @@ import Testing
         #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(0)) == .none)
         published.connected(2, now: Self.tick(0))
         published.connected(2, now: Self.tick(100))
-        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady - 1)) == .recent)
+        #expect(
+            published.contact(with: 2, isResponsive: true, now: Self.tick(steady - 1)) == .recent)
         #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady)) == .steady)
-        #expect(published.contact(with: 2, isResponsive: false, now: Self.tick(steady)) == .unresponsive)
+        #expect(
+            published.contact(with: 2, isResponsive: false, now: Self.tick(steady)) == .unresponsive
+        )
         published.disconnected(2, now: Self.tick(steady))
         #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady)) == .recent)
         published.disconnected(2, now: Self.tick(steady))
@@ -60,7 +65,8 @@ import Testing
     func promotion() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
         func mark(_ commit: UInt64, at time: UInt64) -> UInt64 {
-            published.promotionMark(commit: LogIndex(commit), now: Self.tick(time), age: 1000).rawValue
+            published.promotionMark(commit: LogIndex(commit), now: Self.tick(time), age: 1000)
+                .rawValue
         }
         #expect([mark(5, at: 1000), mark(9, at: 1999), mark(9, at: 2000)] == [5, 5, 9])
     }

@@ -157,7 +157,8 @@ import TestSupport
         let large = PutRequest(key: "large", value: Self.noise(17 << 20))
         var ids: [Int64] = []
         for _ in 0..<3 {
-            guard case .response(let bytes)? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 10))) else {
+            guard case .response(let bytes)? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 10)))
+            else {
                 Issue.record("no lease")
                 return
             }

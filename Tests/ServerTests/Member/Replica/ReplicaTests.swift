@@ -71,7 +71,8 @@ import Transport
         #expect(rig.output.outcomes.count == ReplicaLimits.batchesInFlightSoleVoterMax + extra)
         #expect(rig.replica.inFlight.isEmpty)
         #expect(
-            try rig.content().revision == Int64(1 + ReplicaLimits.batchesInFlightSoleVoterMax + extra))
+            try rig.content().revision
+                == Int64(1 + ReplicaLimits.batchesInFlightSoleVoterMax + extra))
     }
 
     @Test("answers: a batch takes a bounded number of requests and of bytes")
@@ -385,7 +386,8 @@ import Transport
         // When there is space again
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
-        guard case .response? = rig.output.outcome(of: begun), case .response? = rig.ask(.put("c", "1"))
+        guard case .response? = rig.output.outcome(of: begun),
+            case .response? = rig.ask(.put("c", "1"))
         else {
             Issue.record("\(rig.output.outcomes)")
             return

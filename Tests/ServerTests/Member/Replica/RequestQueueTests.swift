@@ -55,7 +55,9 @@ import Testing
     @Test("admission: a queue that some have filled still has places for who has little waiting")
     func modest() {
         let (countMax, bytesMax) = (ReplicaLimits.queuedRequestsMax, ReplicaLimits.queuedBytesMax)
-        let (count, bytes) = (ReplicaLimits.lightLoadRequestsReserve, ReplicaLimits.lightLoadBytesReserve)
+        let (count, bytes) = (
+            ReplicaLimits.lightLoadRequestsReserve, ReplicaLimits.lightLoadBytesReserve
+        )
         var request = Self.put(1)
         #expect(!Admission.admits(request, count: countMax, bytes: bytesMax))
         request.isLightlyLoaded = true

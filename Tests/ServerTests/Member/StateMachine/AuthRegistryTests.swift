@@ -30,7 +30,8 @@ import Testing
     @Test("auth: a change is read back, and counted unless it only switches checks on")
     func changes() throws {
         var registry = try Self.registry()
-        #expect(registry.state.revision == 2 && registry.state.user(Self.user)?.roles == [Self.role])
+        #expect(
+            registry.state.revision == 2 && registry.state.user(Self.user)?.roles == [Self.role])
         try registry.write(raisesRevision: false) { (table) throws(StorageError) in
             try table.setEnabled(true)
         }

@@ -365,7 +365,8 @@ final class ExecutorRig {
     func grant() throws {
         let rig = try ExecutorRig()
         func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLeaseResponse {
-            try DecodedLeaseResponse(decoding: rig.run(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))))
+            try DecodedLeaseResponse(
+                decoding: rig.run(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))))
         }
         #expect(try grant(1, 5).ttl == 2)
         #expect(try grant(-9, -5).ttl == 2)

@@ -12,7 +12,8 @@ import Testing
         AuthTokenRow(digest: [digest], user: [user], index: 0)
     }
 
-    private static func registry(on connection: Connection, at time: UInt64) throws -> LoginRegistry {
+    private static func registry(on connection: Connection, at time: UInt64) throws -> LoginRegistry
+    {
         try LoginRegistry(
             connection: connection, lifetimeMilliseconds: 100, now: Tick(milliseconds: time))
     }

@@ -20,7 +20,8 @@ import Testing
         #expect(registry.rows.isEmpty && !registry.hasChanged)
         for id in [3, 1, 2] as [UInt64] { try registry.set(Self.row(id)) }
         try registry.set(Self.row(2, "n2"))
-        #expect(registry.rows == [Self.row(1), Self.row(2, "n2"), Self.row(3)] && registry.hasChanged)
+        #expect(
+            registry.rows == [Self.row(1), Self.row(2, "n2"), Self.row(3)] && registry.hasChanged)
         // When one leaves in the next batch
         registry.beginBatch()
         #expect(!registry.hasChanged)

@@ -329,7 +329,9 @@ import Testing
     }
 
     /// Steps to the end, with a rest before every other step; how many steps it took, and the answer.
-    private func finish(_ operation: RangeOperation) throws -> (steps: Int, answer: DecodedRangeResponse) {
+    private func finish(_ operation: RangeOperation) throws -> (
+        steps: Int, answer: DecodedRangeResponse
+    ) {
         var steps = 1
         while true {
             switch try operation.step() {

@@ -246,7 +246,8 @@ private struct TreeRig {
         for path in plain {
             #expect(
                 try response(path)
-                    == tree.reader.response(at: V2Path(.keys, path.utf8), isRecursive: false, now: 0))
+                    == tree.reader.response(
+                        at: V2Path(.keys, path.utf8), isRecursive: false, now: 0))
         }
         let escaped = #"é\u003c\u2028\"🎈\n\ufffd\ufffd\ufffd"#
         let value = "\"value\":\"\(String(repeating: escaped, count: 400))\""

@@ -245,7 +245,8 @@ import Testing
             let source = try KineSource.open(
                 [path], through: revision, beside: path, disk: PosixDisk())
             #expect(
-                source?.summary.revision == revision && source?.summary.corruption == KineCorruption())
+                source?.summary.revision == revision
+                    && source?.summary.corruption == KineCorruption())
             return try source?.content.texts.filter { !$0.hasPrefix("compact") }
         }
         #expect(try state(6) == ["/a=4 2/5 v3", "/b=1 6/6 v1"])

@@ -215,7 +215,8 @@ import Testing
         #expect(source.content.revision == 0 && source.summary.corruption == KineCorruption())
         try folder.write(archive + Self.entry("3.key", [47]) + end, to: "backup.tar")
         #expect(
-            try folder.open("backup.tar")?.summary.corruption.losses.first?.contains("2 of 4") == true)
+            try folder.open("backup.tar")?.summary.corruption.losses.first?.contains("2 of 4")
+                == true)
         try folder.write(archive, to: "backup.tar")
         #expect(try folder.open("backup.tar")?.summary.corruption.losses.count == 1)
         archive[4] ^= 1
