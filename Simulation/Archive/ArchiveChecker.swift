@@ -17,7 +17,7 @@ final class ArchiveChecker: SimulatedClient {
 
     init(world: World, number: Int, workload: Workload) {
         (self.world, interval) = (world, workload["every"])
-        random = world.clients.random(of: number)
+        random = world.clients.randomStream(of: number)
         bucket = SimulatedBucket(world: world, random: RandomStream(seed: random.next(), .clients))
         // Small limits, so that a short run creates and prunes many bases, and batches span files.
         var settings = ArchiverSettings(

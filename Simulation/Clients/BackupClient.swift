@@ -21,7 +21,7 @@ final class BackupClient: SimulatedClient {
     init(world: World, number: Int, workload: Workload) {
         self.world = world
         self.workload = workload
-        random = world.clients.random(of: number)
+        random = world.clients.randomStream(of: number)
     }
 
     func start() { scheduleNext() }

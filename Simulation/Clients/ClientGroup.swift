@@ -104,7 +104,7 @@ public final class ClientGroup {
     func stop() { clients.forEach { $0.stop() } }
 
     /// Returns a separate PRNG stream for a client, so that its draws do not affect other clients.
-    func random(of client: Int) -> RandomStream {
+    func randomStream(of client: Int) -> RandomStream {
         RandomStream(seed: world.setup.seed, .clients, number: UInt64(client + 1) << 32)
     }
 

@@ -17,7 +17,7 @@ final class CompactClient: SimulatedClient {
         self.world = world
         self.number = number
         self.workload = workload
-        random = world.clients.random(of: number)
+        random = world.clients.randomStream(of: number)
     }
 
     func start() { scheduleNext() }

@@ -25,7 +25,7 @@ final class UserClient: SimulatedClient {
         self.client = client
         self.user = user
         self.workload = workload
-        random = world.clients.random(of: client)
+        random = world.clients.randomStream(of: client)
         machine = client % world.setup.members
     }
 

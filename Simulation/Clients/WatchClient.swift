@@ -49,7 +49,7 @@ final class WatchClient: SimulatedClient {
         self.world = world
         self.number = number
         workload = Workload(.watch)
-        random = world.clients.random(of: number)
+        random = world.clients.randomStream(of: number)
         add(Watch(client: number, number: 0, span: .everything, previous: true))
     }
 
@@ -57,7 +57,7 @@ final class WatchClient: SimulatedClient {
         self.world = world
         self.number = number
         self.workload = workload
-        random = world.clients.random(of: number)
+        random = world.clients.randomStream(of: number)
         let keys = max(1, Int(workload["keys"]))
         for _ in 0...world.clientRandom.below(Self.watchesMax) {
             let isWide = world.clientRandom.chance(percent: 60)

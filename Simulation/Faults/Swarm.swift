@@ -42,6 +42,30 @@ enum Swarm {
         }
         setup.scrubbedPages = Int(random.within(1...16))
         setup.appendBytesMax = random.chance(percent: 50) ? 1 << 20 : Int(random.within(1...2000))
+        drawExtras(scenario, &setup, seed: seed)
+        // An upgrade adds all newer tables in one entry of about 20 KB, and an entry may fill only a quarter of a
+        // segment.
+        if setup.isUpgraded { setup.segmentBytes = 256 << 10 }
+        // A checkpoint's intent record takes nine bytes per changed page, and large values change thousands of pages.
+        if scenario.workloads.contains(where: { $0.kind == .kv && $0["size"] > 4096 }) {
+            setup.segmentBytes = 512 << 10
+        }
+        setup.workloads = scenario.workloads
+        setup.rules = scenario.rules.filter { _ in
+            random.chance(percent: 60) || scenario.keepsAllRules
+        }
+        drawEnding(&setup)
+        drawSpace(scenario, &setup)
+        setup.comesFromEtcd = comesFromEtcd(scenario, seed)
+        drawAutomaticMembership(scenario, &setup)
+        drawLoops(&setup)
+        drawEncoding(&setup)
+        drawMemory(scenario, &setup)
+        applyFailoverRules(scenario, &setup)
+        return setup
+    }
+
+    private static func drawExtras(_ scenario: Scenario, _ setup: inout WorldSetup, seed: UInt64) {
         // Use a separate random stream, so that these settings do not change the values of the others.
         var extraRandom = RandomStream(seed: seed, .swarm, number: 1)
         setup.network.reorders = extraRandom.within(scenario.reorder)
@@ -63,26 +87,6 @@ enum Swarm {
         }
         let upgrades = extraRandom.within(scenario.upgrade)
         setup.isUpgraded = extraRandom.chance(perMillion: upgrades)
-        // An upgrade adds all newer tables in one entry of about 20 KB, and an entry may fill only a quarter of a
-        // segment.
-        if setup.isUpgraded { setup.segmentBytes = 256 << 10 }
-        // A checkpoint's intent record takes nine bytes per changed page, and large values change thousands of pages.
-        if scenario.workloads.contains(where: { $0.kind == .kv && $0["size"] > 4096 }) {
-            setup.segmentBytes = 512 << 10
-        }
-        setup.workloads = scenario.workloads
-        setup.rules = scenario.rules.filter { _ in
-            random.chance(percent: 60) || scenario.keepsAllRules
-        }
-        drawEnding(&setup)
-        drawSpace(scenario, &setup)
-        setup.comesFromEtcd = comesFromEtcd(scenario, seed)
-        drawAutomaticMembership(scenario, &setup)
-        drawLoops(&setup)
-        drawEncoding(&setup)
-        drawMemory(scenario, &setup)
-        applyFailoverRules(scenario, &setup)
-        return setup
     }
 
     private static func drawEnding(_ setup: inout WorldSetup) {

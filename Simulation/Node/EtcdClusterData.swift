@@ -78,7 +78,8 @@ final class EtcdClusterData {
         guard response.isGranted, one.origin != other.origin else { return }
         world.fail(
             "takeover",
-            "member \(response.from.idText) with history \"\(one.origin)\" voted for one with history \"\(other.origin)\""
+            "member \(response.from.idText) with history \"\(one.origin)\" voted "
+                + "for one with history \"\(other.origin)\""
         )
     }
 

@@ -9,7 +9,7 @@ internal import Offline
 internal import Server
 internal import Settings
 
-/// Runs the process; returns only by ending it.
+/// Runs the server or a command, and exits the process.
 public func runMartlet() -> Never {
     prepareProcess()
     let program = ProcessArguments.program
@@ -42,7 +42,7 @@ public func runMartlet() -> Never {
 
 /// What `--version` prints for a program of this name.
 ///
-/// Scripts that call "etcd" cut its release out of the first line.
+/// If invoked as "etcd", etcd's version comes first, because scripts parse the first line.
 func versionText(calledBy path: String) -> String {
     let own = "martlet Version: \(Product.version)"
     let served = "etcd Version: \(Product.etcdVersion)"
@@ -51,9 +51,9 @@ func versionText(calledBy path: String) -> String {
 
 private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").last == "etcd" }
 
-/// Runs a command, and ends the process with its status; returns the server's flags if there is none.
+/// Runs a subcommand and exits with its status; without a subcommand, returns the server's flags.
 ///
-/// Not by exit(3), which takes libraries apart that a command's threads may still use.
+/// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
 private func runCommand(_ arguments: inout [String]) {
     if ShellCommand.isDqlite { _exit(ShellCommand.command.execute(arguments)) }
     do throws(CommandError) {
@@ -70,7 +70,7 @@ private func runCommand(_ arguments: inout [String]) {
     }
 }
 
-/// Does what k8s-dqlite's commands ask for, or has the flags begin with the directory that it uses without any.
+/// Runs a k8s-dqlite subcommand and exits, or turns the arguments into server flags with its default directory.
 private func runK8sDqliteCommand(_ arguments: inout [String]) {
     switch K8sDqliteCommand(arguments) {
     case .serve(let flags): arguments = flags

@@ -1,16 +1,16 @@
 // CommandError.swift: why a command, or a step that the server's start shares with one, failed.
-// Belongs here: the cases, their words and exit statuses. Never here: finding out (the commands).
+// Belongs here: the cases, their messages and exit statuses. Never here: detecting a failure (the commands).
 
 internal import Member
 package import Storage
 
-/// A reason for a command to end; the text says what to do.
+/// Why a command failed; the message tells the user what to do.
 package enum CommandError: Error, Equatable, CustomStringConvertible {
     /// The command line is wrong: exit status 2.
     case usage(String)
-    /// The command must not do what it was asked for.
+    /// The command refuses the operation, for the given reason.
     case refused(String)
-    /// A file holds what it cannot hold.
+    /// A file has invalid content.
     case corrupt(file: String, reason: String)
     /// The store that is read or written failed.
     case store(StorageError, directory: String)

@@ -1,5 +1,5 @@
 // resolver.h: SRV records from the C library's resolver.
-// Belongs here: declarations without system types. Never here: which names are looked up (SystemNames.swift).
+// Belongs here: declarations without system types. Never here: which names are looked up (SystemResolver.swift).
 #pragma once
 
 /// The bytes of the longest domain name with its NUL: NS_MAXDNAME.

@@ -106,7 +106,8 @@ struct ClusterArchiveCommands {
             let writers = try writers()
             guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
                 throw .refused(
-                    "a restore from \(location) would return the chain \(target.chain.name.text), which this cluster does "
+                    "a restore from \(location) would return "
+                        + "the chain \(target.chain.name.text), which this cluster does "
                         + "not write. Run \"martlet backup now\", and check again")
             }
             guard writers.contains(where: { $0.index >= record.index }) else {
@@ -123,7 +124,8 @@ struct ClusterArchiveCommands {
         }
         guard found.checks >= record.checks, found.index >= record.index else {
             throw .refused(
-                "the state that a restore from \(location) returns lacks the change: a copy of the cluster may write there"
+                "the state that a restore from \(location) returns lacks the change: "
+                    + "a copy of the cluster may write there"
             )
         }
         for name in try membersWithoutFlags() {

@@ -197,7 +197,8 @@ final class HistorySession {
             live.earliest == live.latest && live.latest > 0
             ? "revision \(live.latest)" : "a revision"
         throw .refused(
-            "\(reason). To get the state that it had then, name an archive or an older backup with --\(sourceFlag). To use "
+            "\(reason). To get the state that it had then, "
+                + "name an archive or an older backup with --\(sourceFlag). To use "
                 + "its present history, name \(revision)")
     }
 
@@ -342,7 +343,8 @@ extension ChangesResponse {
             return nil
         }
         return
-            "the cluster was restored or recovered later, and may have had changes after revision \(latest) at that time"
+            "the cluster was restored or recovered later, "
+            + "and may have had changes after revision \(latest) at that time"
     }
 
     /// The revisions that this response gives for the requested time.

@@ -1,4 +1,4 @@
-// ReceivedResponses.swift: the answers of services that this server itself reads.
+// ReceivedResponses.swift: the responses that members and commands decode when they act as clients.
 // Belongs here: as many fields as it looks at. Never here: writing them (the Responses files).
 // Source: etcd rpc.proto and kv.proto.
 

@@ -160,7 +160,8 @@ package final class ArchiveReplay {
     private func verify() throws(ArchiveError) {
         guard pages.databaseHash() == expectedHash else {
             throw corruption(
-                "its entries do not lead to the hash that the cluster had\(chain.hasOverlaps ? Self.twoWritersHint : "")"
+                "its entries do not lead to the hash "
+                    + "that the cluster had\(chain.hasOverlaps ? Self.twoWritersHint : "")"
             )
         }
         verifiedRevision = revision

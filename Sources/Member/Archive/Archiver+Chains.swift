@@ -20,15 +20,7 @@ extension Archiver {
         let record = try record()
         guard record.timeline != 0 else { return }
         let chains = try ArchiveChain.list(in: store, timeline: record.timeline, tailOnly: true)
-        if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
-            !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
-        {
-            missingChain = record.chain
-            let reason =
-                "the cluster wrote the chain \(record.chain) to \(record.location), and this member finds no base of it: "
-                + "check that the place is mounted, and the same for all members"
-            report(.gap(after: nil, reason: reason))
-        }
+        reportIfMissing(record, among: chains)
         // Ignore chains without a base; the condition that started such a chain is detected again below.
         let heads = chains.heads.filter { !$0.bases.isEmpty }
         var own = heads.filter { $0.writer == settings.member }
@@ -89,6 +81,20 @@ extension Archiver {
             .gap(
                 after: gap.revision,
                 reason: gap.isRollback ? Self.divergedReason : Self.releasedReason))
+    }
+
+    /// Reports a gap, once, if the chain that the cluster has recorded has no base in this place.
+    private func reportIfMissing(_ record: ArchiveRecord, among chains: [ArchiveChain]) {
+        if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
+            !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
+        {
+            missingChain = record.chain
+            let reason =
+                "the cluster wrote the chain \(record.chain) to \(record.location), "
+                + "and this member finds no base of it: "
+                + "check that the place is mounted, and the same for all members"
+            report(.gap(after: nil, reason: reason))
+        }
     }
 
     private func resume(_ found: ArchiveChain, with tail: LogTail) throws(ArchiveError) {

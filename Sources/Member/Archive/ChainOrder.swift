@@ -78,13 +78,13 @@ extension [ArchiveChain] {
             }.map(\.chain)
     }
 
-    /// The last revision of `chain` that belongs to the newest history; nil if it has no known foreign revisions.
+    /// The last revision of `chain` before another cluster wrote to it; nil if none is known to have done so.
     ///
     /// The chains must be in the order of `newestFirst`.
     package func ownRevision(of chain: ArchiveChain) -> Int64? {
         var marks: [ChainEnd] = []
         for later in prefix(while: { $0.name != chain.name }) {
-            // Ignore the marks of a clone's chain, because a clone regards the real cluster as the foreign writer.
+            // Skip a chain that a copy of the cluster wrote, because it reports the real cluster as foreign.
             guard !marks.contains(where: { $0.chain == later.name.path && $0.ownRevision == 0 })
             else { continue }
             marks += later.origin?.predecessors.filter(\.isForeign) ?? []
@@ -117,7 +117,7 @@ extension [ArchiveChain] {
 
     /// The chains of unrelated clusters that were in the archive before `timeline` and its relatives.
     ///
-    /// They suggest that `timeline` was bootstrapped empty by accident, unless an operator has confirmed it since.
+    /// They suggest that `timeline` was bootstrapped empty by accident, unless an operator has since accepted it.
     package func unrelatedChains(to timeline: UInt64) -> [ArchiveChain] {
         let relatives = filter { areRelated($0.name.timeline, timeline) }
         return filter { other in

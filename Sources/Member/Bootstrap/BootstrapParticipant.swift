@@ -107,19 +107,7 @@ package enum BootstrapStep: Equatable, Sendable {
     ) {
         let known = responses.compactMap(\.response)
         if let running = known.first(where: { $0.state == .running }) {
-            // Waiting members will join the running cluster automatically.
-            let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
-            if let other {
-                self = .refuse(
-                    "\(running.name) and \(other.name) are members of different clusters")
-            } else if known.contains(where: { $0.state == .running && !$0.hasNoLeader }) {
-                self = .done
-            } else {
-                self = .noQuorum(
-                    "\(running.name) has the data of cluster \(running.clusterID.idText), which has no quorum, so no "
-                        + "new cluster is bootstrapped. Start its other members on their data; if a majority is lost, "
-                        + "run \"martlet recover\" on \(running.name)")
-            }
+            self = Self.step(running: running, among: known)
             return
         }
         if let lost = known.first(where: { $0.state == .lost }) {
@@ -141,7 +129,8 @@ package enum BootstrapStep: Equatable, Sendable {
             }
             if let duplicate {
                 self = .refuse(
-                    "\(responses[index].address) and another address both reach \(response.name), or \(duplicate.name) has "
+                    "\(responses[index].address) and another address both reach "
+                        + "\(response.name), or \(duplicate.name) has "
                         + "the same --name or --initial-advertise-peer-urls")
                 return
             }
@@ -172,5 +161,24 @@ package enum BootstrapStep: Equatable, Sendable {
                         ($0.sessionID, $0.members) = (known[index].sessionID, initialMembers)
                     })
             })
+    }
+
+    /// The step when one participant already runs a cluster.
+    private static func step(running: ParticipantResponse, among known: [ParticipantResponse])
+        -> Self
+    {
+        // Waiting members will join the running cluster automatically.
+        let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
+        if let other {
+            return .refuse(
+                "\(running.name) and \(other.name) are members of different clusters")
+        } else if known.contains(where: { $0.state == .running && !$0.hasNoLeader }) {
+            return .done
+        } else {
+            return .noQuorum(
+                "\(running.name) has the data of cluster \(running.clusterID.idText), which has no quorum, so no "
+                    + "new cluster is bootstrapped. Start its other members on their data; if a majority is lost, "
+                    + "run \"martlet recover\" on \(running.name)")
+        }
     }
 }

@@ -21,7 +21,7 @@ struct OversizedBatch {
         (self.entry, self.commit, since) = (entry, commit, now)
     }
 
-    /// Records `next` if it is the same entry or the batch's next part; returns false if it belongs to another batch.
+    /// Records `next` and returns true if it has the recorded entry's term and is at most one index after it.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
         if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }
@@ -34,7 +34,7 @@ struct OversizedBatch {
 
     /// - Parameter electionTimeout: the election timeout, in milliseconds.
     mutating func decide(now: Tick, electionTimeout: UInt64) -> Decision {
-        // The first snapshot may have been taken before the commit index reached its value.
+        // Require two snapshots without the batch, because the first may predate the latest commit index.
         let needsThisMember = commit < entry.index || uselessSnapshots >= 2
         if needsThisMember, now.since(since) >= 3 * electionTimeout { isAccepted = true }
         if isAccepted { return .accept }

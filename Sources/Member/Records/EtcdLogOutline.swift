@@ -21,9 +21,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     package enum Relation: Equatable, Sendable {
         /// One log is a prefix of the other, apart from uncommitted entries.
         case common
-        /// The logs have different committed entries at this index.
+        /// The histories differ at or before this index, or stem from different restores.
         case diverged(at: UInt64)
-        /// The logs do not overlap, so nothing shows whether they belong to the same cluster.
+        /// The logs share no entry that could show whether they belong to the same cluster.
         case disjoint
     }
 
@@ -60,7 +60,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     private static let spansMax = 4096
     /// The number of newest entries that are all sampled.
     private static let newestMax: UInt64 = 1024
-    /// The number of initial entries that are all sampled, to distinguish clusters with equal IDs even by short logs.
+    /// This many initial entries are all sampled, so that even short logs tell apart clusters with the same ID.
     private static let firstMax: UInt64 = 64
     /// Other entries are sampled if their index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024

@@ -9,7 +9,7 @@ package enum StoreFinding: CaseIterable, Sendable {
     case member
     /// A store, with a record that a peer has shown it not to belong to the running cluster.
     case superseded
-    /// Like `superseded`, but in a migrated store, where after a rollback or restore the peer's data may be outdated.
+    /// A peer contradicts this migrated store, but may itself be outdated after a rollback or a restore.
     case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused
@@ -25,7 +25,7 @@ package enum StoreFinding: CaseIterable, Sendable {
     case logMissing
     /// Two stores, one in each of the two directory layouts.
     case duplicate
-    /// `member` is a dangling symlink, or a former mount point with nothing mounted.
+    /// The directory `member/` is a dangling symlink, or a former mount point with nothing mounted.
     case unmounted
 }
 
@@ -62,7 +62,7 @@ package enum PeerFinding: CaseIterable, Sendable {
     case started
     /// This member's id was removed.
     case removed
-    /// A peer is waiting to migrate etcd's data, according to which this member has already started.
+    /// A peer that waits to migrate has etcd data which shows that this member has started before.
     case migrating
     /// The peers run a cluster that the flags do not describe.
     case otherCluster

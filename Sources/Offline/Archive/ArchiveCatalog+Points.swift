@@ -127,7 +127,8 @@ extension ArchiveCatalog {
                 })
             else {
                 throw .refused(
-                    "\(lastChangeText), and the cluster may have made others before \(CivilTime.text(second)). For the newest "
+                    "\(lastChangeText), and the cluster may have made "
+                        + "others before \(CivilTime.text(second)). For the newest "
                         + "archived state, name revision \(revision)")
             }
             target.warnings.append(

@@ -39,7 +39,8 @@ package enum DefaultDataDirectory {
             return nil
         }
         return
-            "both \(martletDefault) and \(etcdDefault) hold data, and \(martletDefault) is used: choose one with --data-dir"
+            "both \(martletDefault) and \(etcdDefault) hold data, "
+            + "and \(martletDefault) is used: choose one with --data-dir"
     }
 
     private static func hasData(_ path: String) throws(CommandError) -> Bool {

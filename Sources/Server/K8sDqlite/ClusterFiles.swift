@@ -75,7 +75,10 @@ final class ClusterFiles: @unchecked Sendable {
         else { return false }
         guard rows.count == 1 else {
             logger.warning(
-                "this node's listen address differs from the one that the others dial: \(K8sDqliteSettings.addressChangeAdvice)",
+                """
+                this node's listen address differs from the one that the others dial: \
+                \(K8sDqliteSettings.addressChangeAdvice)
+                """,
                 metadata: ["listens": "\(member.peerURLs)", "they call": "\(known.peerURLs)"])
             return false
         }

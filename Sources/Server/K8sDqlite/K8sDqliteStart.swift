@@ -89,7 +89,8 @@ struct K8sDqliteStart {
             """
             k8s-dqlite has run in \(settings.directory) since the migration to Martlet, and both now have data. To \
             keep Martlet's data, move dqlite's files away: metadata1, metadata2, snapshot-* and all files whose \
-            names are numbers or begin with open-. To keep k8s-dqlite's data, remove \(directory.path) and \(markerPath) \
+            names are numbers or begin with open-. To keep k8s-dqlite's data, \
+            remove \(directory.path) and \(markerPath) \
             on every node
             """
         )
@@ -160,7 +161,8 @@ struct K8sDqliteStart {
             """
             the data in \(settings.directory) was already migrated, and \(directory.path), which holds all later \
             writes, is gone: mount or move back that directory. If other nodes are serving, remove everything here \
-            except cluster.crt and cluster.key, and write init.yaml. To continue with the old data, remove \(markerPath) \
+            except cluster.crt and cluster.key, and write init.yaml. To continue with the old data, \
+            remove \(markerPath) \
             and \(directory.path) on every node
             """
         )

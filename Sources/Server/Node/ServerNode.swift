@@ -98,9 +98,8 @@ final class ServerNode {
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, automaticJoin, logger)
         let stored = try ServerNode.claim(configuration, directory, automaticJoin, client, logger)
-        identity = stored.identity
+        (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
-        metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group, clocks)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)

@@ -28,7 +28,7 @@ private func openStandardStreams() {
     close(descriptor)
 }
 
-/// Runs a member; returns only by ending the process.
+/// Runs a member, and exits the process when the member stops.
 package func runServer(
     _ configuration: Settings.Configuration, _ warnings: [String], isCalledEtcd: Bool
 ) -> Never {

@@ -28,7 +28,7 @@ final class HashOperation {
     ///
     /// - Parameters:
     ///   - revision: the last revision to include; 0 or less for the current one.
-    ///   - compaction: the hash recorded by the compaction at `revision`; gives the result from before that compaction.
+    ///   - compaction: if given, the result is the hash as it was before the compaction at `revision`.
     init(
         reader: KeyReader, state: StoreView, revision: Int64, compaction: CompactionHash? = nil
     ) throws(StorageError) {

@@ -41,7 +41,7 @@ final class ReadTxns {
         if queue.waiting.count == 1 { schedule() }
     }
 
-    /// Runs as many queued transactions as fit into one step; lists get their steps in between.
+    /// Runs as many queued transactions as fit into one step; long range reads run between these steps.
     private func schedule() {
         context.environment.step { [self] in
             var (done, work) = (0, 0)
@@ -74,7 +74,7 @@ final class ReadTxns {
         var refusal: EtcdError?
         var failure: CallFailure?
         var work = 0
-        // Without memory for the largest response, only a small one is produced.
+        // If memory is short, limit the response to a small size; a larger one is retried later.
         let responseBytesMax = context.limits.responseBytesMax
         let bytesMax = context.memory.admitsLarge() ? responseBytesMax : ClientMemory.smallBytesMax
         let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in

@@ -22,7 +22,7 @@ final class CoordinationService {
         ]
     }
 
-    /// Charges the copies of a name in a waiting call's keys, and in the transaction that removes its key.
+    /// Reserves memory for the copies of `name` that a waiting call holds, including those for deleting its key.
     private func admit(_ call: any ServiceCall, name: Bytes) throws(CallFailure) {
         try router.context.admit(call, bytes: 6 * name.count, isLongLived: true)
     }

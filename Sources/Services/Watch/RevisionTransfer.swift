@@ -1,6 +1,6 @@
 // RevisionTransfer.swift: reads the events of one large revision for one watch, a part at a time.
 // Belongs here: measuring and encoding them. Never here: flow control and failures (WatchHub+Transfer.swift).
-// Source: Rules.md W10, W12. A revision is one gRPC message, whose length comes first, so it is read twice.
+// Source: Rules.md W10, W12. A gRPC message starts with its length, so the revision is read twice.
 
 internal import Etcd
 internal import Member

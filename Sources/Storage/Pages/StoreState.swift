@@ -1,5 +1,5 @@
 // StoreState.swift: metadata about the database at one log index.
-// Belongs here: plain data carried by batches, pins and checkpoints. Never here: behavior.
+// Belongs here: plain data for states, options and statistics. Never here: behavior.
 
 /// Metadata of the key-value layer that can be read without running SQL.
 ///
@@ -65,7 +65,7 @@ public struct PageStoreOptions: Equatable, Sendable {
     /// The size of the writer's SQLite cache; a larger cache slows commits after page splits (Pages.md, trap 8).
     public var writerCacheBytes: Int
 
-    /// The memory in page versions above which a reader of an old state must release its pin.
+    /// When page versions take more bytes than this, readers of old states must release their pins.
     public var pinnedBytesMax = PageLimits.copiedOverlayBytesMax
 
     /// Creates options; the default cache holds 64 MiB.
@@ -86,7 +86,7 @@ public struct PageStoreStatistics: Equatable, Sendable {
     ///
     /// When this grows too large, the store's owner should pause writes and run a checkpoint.
     public var overlayBytes: Int
-    /// Bytes of unlinked buffers that a reader may still be accessing.
+    /// Bytes of buffers that were removed from the store, but that a reader may still be using.
     public var retiredBytes: Int
     /// Bytes of clean pages in the cache.
     public var cacheBytes: Int
