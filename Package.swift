@@ -30,12 +30,12 @@ let package = Package(
     name: "martlet",
     products: [
         .executable(name: "martlet", targets: ["martlet"]),
-        // A cluster that injects faults into the connections of etcd clients: Documentation/Testbed.md.
+        // A cluster that injects faults into the connections of etcd clients: Documentation/clients/Testbed.md.
         .executable(name: "martlet-testbed", targets: ["martlet-testbed"]),
         .library(name: "Raft", targets: ["Raft"]),
-        // For experiments with a failure detector of another package: Documentation/Lab.md.
+        // For experiments with a failure detector of another package: Documentation/internals/Lab.md.
         .library(name: "Lab", targets: ["Lab"]),
-        // For tests of other packages, with clients and checks of their own: Documentation/Simulation.md.
+        // For tests of other packages, with clients and checks of their own: Documentation/internals/Simulation.md.
         .library(name: "Simulation", targets: ["Simulation", "SimulationCommand"]),
     ],
     dependencies: [
@@ -198,7 +198,7 @@ let package = Package(
         .executableTarget(
             name: "martlet-sim", dependencies: ["SimulationCommand", "Simulation", "Lab"],
             path: "Simulation/Main", swiftSettings: strict),
-        // What Documentation/Simulation.md begins with; `make harness` runs it.
+        // What Documentation/internals/Simulation.md begins with; `make harness` runs it.
         .executableTarget(
             name: "lock-example", dependencies: ["Simulation", "SimulationCommand"],
             path: "Simulation/Example", exclude: ["lock.txt"], swiftSettings: strict),

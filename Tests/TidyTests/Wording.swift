@@ -1,5 +1,5 @@
 // Wording.swift: rejects private words where users read them, in pages and in the product's strings.
-// Belongs here: the list of words, and which text counts. Never here: comments and names, which are not checked.
+// Belongs here: the list of words, and which text counts. Never here: comments and names (Vocabulary.swift).
 
 import Foundation
 
@@ -17,7 +17,7 @@ enum Wording {
     ]
 
     /// Folders whose string literals reach users.
-    private static let productFolders = ["Sources", "Simulation", "Lab", "Testbed"]
+    static let productFolders = ["Sources", "Simulation", "Lab", "Testbed"]
 
     /// Files whose strings are a format on disk.
     private static let formats: Set<String> = ["MigrationState.swift"]
