@@ -13,7 +13,7 @@ let strict: [SwiftSetting] = [
 // What the simulator runs. No socket, logger or process is among it, so a harness builds none of them.
 let simulated: [Target.Dependency] = [
     "Raft", "Storage", "Calls", "Bolt", "Etcd", "Member", "Query", "Services", "Settings",
-    "Offline",
+    "Offline", "Formatting",
 ]
 
 // What the server is made of, for the tests of its inner parts.
@@ -87,6 +87,8 @@ let package = Package(
         .target(name: "CTimer", path: "Sources/CTimer"),
         // Starting and confining the worker processes of SQL.
         .target(name: "CProcess", path: "Sources/CProcess"),
+        // JSON, times and quantities as text. It imports nothing.
+        .target(name: "Formatting", path: "Sources/Formatting", swiftSettings: strict),
         .target(name: "Raft", path: "Sources/Raft", swiftSettings: strict),
         .target(
             name: "Storage",
@@ -115,12 +117,13 @@ let package = Package(
             path: "Sources/Transport", swiftSettings: strict),
         .target(name: "Bolt", path: "Sources/Bolt", swiftSettings: strict),
         .target(
-            name: "Etcd", dependencies: ["Calls", "Storage", "COpenSSL"], path: "Sources/Etcd",
+            name: "Etcd", dependencies: ["Calls", "Formatting", "Storage", "COpenSSL"],
+            path: "Sources/Etcd",
             swiftSettings: strict),
         .target(
             name: "Member",
             dependencies: [
-                "Raft", "Storage", "Calls", "Etcd", "Bolt", "COpenSSL", "CCrypt",
+                "Raft", "Storage", "Calls", "Etcd", "Bolt", "Formatting", "COpenSSL", "CCrypt",
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
             path: "Sources/Member", swiftSettings: strict),
@@ -141,7 +144,7 @@ let package = Package(
             name: "Offline",
             dependencies: [
                 "Settings", "Member", "Machine", "Storage", "Etcd", "Bolt", "CChecksum", "CZlib",
-                "CLZ4", "CSQLite",
+                "CLZ4", "CSQLite", "Formatting",
             ],
             path: "Sources/Offline", swiftSettings: strict),
         .target(
@@ -149,7 +152,7 @@ let package = Package(
             dependencies: [
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
-                "Calls", "Query",
+                "Calls", "Query", "Formatting",
                 "Etcd", "Bolt", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
@@ -162,7 +165,7 @@ let package = Package(
             name: "Commands",
             dependencies: [
                 "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
-                "Calls", "Query", "Etcd", "Bolt",
+                "Calls", "Query", "Etcd", "Bolt", "Formatting",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -209,7 +212,7 @@ let package = Package(
             name: "martlet-testbed",
             dependencies: [
                 "Calls", "Etcd", "EtcdResponses", "Lab", "Machine", "Raft", "SimulationShared",
-                "Transport", "CNGHTTP2", "CTestbed",
+                "Transport", "Formatting", "CNGHTTP2", "CTestbed",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
@@ -278,7 +281,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 if Context.environment["MARTLET_UNIT"] != nil {
     let busy = [
         "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
-        "Simulation", "TestSupport",
+        "Simulation", "TestSupport", "Formatting",
     ]
     for target in package.targets where busy.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))

@@ -2,7 +2,7 @@
 // Belongs here: simple, table and json. Never here: what is shown (the commands).
 // Source: etcdutl/README.md of etcd.
 
-internal import Offline
+internal import Formatting
 
 /// The output format that `-w` selects.
 enum WriteOutFormat: String, CaseIterable {
@@ -67,7 +67,7 @@ extension OutputRow.Value {
     fileprivate var text: String {
         switch self {
         case .number(let value): "\(value)"
-        case .size(let bytes): readableSize(bytes)
+        case .size(let bytes): Units.size(bytes)
         case .hash(let value): String(value, radix: 16)
         case .text(let text): text
         }

@@ -1,7 +1,7 @@
 // OutputFormat.swift: the flag --format of the commands that print text or one JSON document.
 // Belongs here: reading the flag, and where each kind of output goes. Never here: what a command says.
 
-internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// Text for people, or one JSON document.

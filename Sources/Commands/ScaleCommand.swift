@@ -2,9 +2,9 @@
 // Belongs here: its flags, finding out who is down, and what is said. Never here: the forecast (ScalePlan.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
-internal import Server
 internal import Storage
 
 enum ScaleCommand {

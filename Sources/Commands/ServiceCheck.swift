@@ -2,6 +2,7 @@
 // Belongs here: faults that root's own reading of the settings would miss. Never here: settings (CheckCommand.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Member
 internal import NIOCore

@@ -2,8 +2,6 @@
 // Belongs here: rounding and words. Never here: tables (TextTable.swift).
 // The numbers may come from other members, so none of them may trap.
 
-internal import Offline
-
 /// Short texts of quantities.
 package enum Units {
     /// "1 member", "3 members".
@@ -11,17 +9,36 @@ package enum Units {
         "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
 
+    /// Unrounded, as Prometheus reads it; a whole number has no fraction.
+    package static func exact(_ value: Double) -> String {
+        if value.isNaN { return "NaN" }
+        if value.isInfinite { return value < 0 ? "-Inf" : "+Inf" }
+        if let whole = Int64(exactly: value) { return "\(whole)" }
+        return "\(value)"
+    }
+
     /// With one decimal below ten.
     package static func number(_ value: Double) -> String {
-        MetricFamily.number(abs(value) < 10 ? (value * 10).rounded() / 10 : value.rounded())
+        exact(abs(value) < 10 ? (value * 10).rounded() / 10 : value.rounded())
     }
 
-    static func percent(_ share: Double) -> String {
-        "\(MetricFamily.number((share * 100).rounded()))%"
+    package static func percent(_ share: Double) -> String {
+        "\(exact((share * 100).rounded()))%"
     }
 
-    /// "20 kB", "2.1 MB".
-    package static func size(_ bytes: Int64) -> String { readableSize(UInt64(clamping: bytes)) }
+    /// In powers of 1000, with one decimal below ten: "20 kB", "2.1 MB".
+    package static func size(_ bytes: some BinaryInteger) -> String {
+        var value = Double(UInt64(clamping: bytes))
+        var unit = 0
+        let units = ["B", "kB", "MB", "GB", "TB"]
+        while value >= 1000, unit < units.count - 1 {
+            value /= 1000
+            unit += 1
+        }
+        guard unit > 0, value < 10 else { return "\(Int(value.rounded())) \(units[unit])" }
+        let tenths = Int((value * 10).rounded())
+        return "\(tenths / 10).\(tenths % 10) \(units[unit])"
+    }
 
     package static func duration(microseconds: Int64) -> String {
         microseconds < 100 ? "<0.1 ms" : duration(seconds: Double(microseconds) / 1e6)
@@ -38,9 +55,6 @@ package enum Units {
 
     /// "2026-01-02T03:04:05Z", of seconds since 1970.
     package static func time(seconds: Int64) -> String {
-        var bytes: [UInt8] = []
-        LogTimestamp(millisecondsSince1970: min(max(seconds, 0), 253_402_300_799) * 1000).write(
-            to: &bytes)
-        return String(decoding: bytes.dropLast(".000Z".utf8.count), as: UTF8.self) + "Z"
+        UTCTime(seconds: min(max(seconds, 0), 253_402_300_799)).description
     }
 }

@@ -3,20 +3,6 @@
 
 internal import Glibc
 
-/// A size in powers of 1000, with one decimal below ten: "20 kB", "2.1 MB".
-package func readableSize(_ bytes: UInt64) -> String {
-    var value = Double(bytes)
-    var unit = 0
-    let units = ["B", "kB", "MB", "GB", "TB"]
-    while value >= 1000, unit < units.count - 1 {
-        value /= 1000
-        unit += 1
-    }
-    guard unit > 0, value < 10 else { return "\(Int(value.rounded())) \(units[unit])" }
-    let tenths = Int((value * 10).rounded())
-    return "\(tenths / 10).\(tenths % 10) \(units[unit])"
-}
-
 /// Writes lines to standard output or standard error.
 package enum Console {
     package static func printLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {

@@ -3,6 +3,12 @@
 
 /// Bytes as people read them.
 package enum ReadableText {
+    /// The text on one line, with nothing in it that controls a terminal.
+    package static func line(_ text: String) -> String {
+        String(
+            decoding: Array(text.utf8).withUnsafeBytes { of($0, keepsLines: false) }, as: UTF8.self)
+    }
+
     /// The bytes, with \xNN for what is no UTF-8, and for what would not stand there as a character but steer a
     /// terminal or turn the text behind it round.
     ///

@@ -6,7 +6,7 @@
 //   GET /report      the report so far
 //   POST /forget     a test has ended, so its watches, leases and locks are no longer checked
 
-import Etcd
+import Formatting
 import SimulationShared
 
 final class ControlAPI {

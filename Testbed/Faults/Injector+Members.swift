@@ -1,6 +1,7 @@
 // Injector+Members.swift: the faults of members: kill, freeze, partition and quorum.
 // Belongs here: their steps and proofs. Never here: healing, which follows every fault (Injector.swift).
 
+import Formatting
 import SimulationShared
 
 extension Injector {
@@ -22,7 +23,8 @@ extension Injector {
         let member = try await member(for: fault)
         let (connections, watches) = (connections(to: member), watches(on: member))
         begin(fault, lanes: [member.index])
-        fault.proof = "killed \(member.name), which had \(counted(connections.count, "connection"))"
+        fault.proof =
+            "killed \(member.name), which had \(Units.count(connections.count, "connection"))"
         try await proxy.pausing {
             proxy.refuse(for: member)
             interruptLeases(on: connections)
@@ -38,7 +40,8 @@ extension Injector {
         begin(fault, lanes: [member.index])
         try await member.freeze()
         let connections = connections(to: member)
-        fault.proof = "froze \(member.name), which had \(counted(connections.count, "connection"))"
+        fault.proof =
+            "froze \(member.name), which had \(Units.count(connections.count, "connection"))"
         interruptLeases(on: connections)
         try await changeKeys(of: watches(on: member))
         try await awaitDetection(of: fault, on: connections) {}

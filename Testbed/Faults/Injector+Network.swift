@@ -2,6 +2,7 @@
 // Belongs here: their steps and proofs. Never here: holding bytes (Connection.swift).
 
 import Etcd
+import Formatting
 import SimulationShared
 
 extension Injector {
@@ -26,7 +27,7 @@ extension Injector {
         interception = nil
         begin(fault, lanes: [connection.client.lane])
         fault.proof =
-            "reset \(connection.name) with \(counted(connection.calls.count, "open call"))"
+            "reset \(connection.name) with \(Units.count(connection.calls.count, "open call"))"
         try await disconnect(connection)
     }
 
@@ -53,7 +54,7 @@ extension Injector {
                 $0 + $1.bytes.count
             }
             if bytes > 0 {
-                fault.proof = "discarded \(counted(bytes, "byte")) of \(connection.name)"
+                fault.proof = "discarded \(Units.count(bytes, "byte")) of \(connection.name)"
             }
         }
         guard fault.proof != nil else { throw Miss(reason: "\(connection.name) was idle") }
@@ -101,7 +102,8 @@ extension Injector {
         try await wait(atMost: fault.duration ?? .seconds(3)) {
             let count = connection.withheld.reduce(0) { $0 + $1.observations.count }
             if count > 0 {
-                fault.proof = "delayed \(counted(count, "watch response")) on \(connection.name)"
+                fault.proof =
+                    "delayed \(Units.count(count, "watch response")) on \(connection.name)"
             }
             return false
         }

@@ -1,7 +1,7 @@
 // Report+Files.swift: a report as JSON, as JUnit XML and as a timeline.
 // Belongs here: these formats. Never here: the verdict (Report.swift).
 
-import Etcd
+import Formatting
 import Lab
 import SimulationShared
 

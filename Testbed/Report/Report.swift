@@ -1,6 +1,8 @@
 // Report.swift: the result of a run, its exit status and its summary.
 // Belongs here: the verdict, and the text for people. Never here: files (Report+Files.swift).
 
+import Formatting
+
 struct Report {
     /// The cases are in the order of their precedence, and their values are the exit statuses.
     enum Verdict: Int32 {
@@ -49,9 +51,9 @@ struct Report {
     var conclusion: String {
         let suspicions = journal.findings.count { $0.isSuspicion }
         let counts = [
-            "\(faults.count { $0.proof != nil }) of \(counted(faults.count, "fault")) hit",
-            counted(journal.findings.count - suspicions, "finding"),
-            counted(suspicions, "suspicion"),
+            "\(faults.count { $0.proof != nil }) of \(Units.count(faults.count, "fault")) hit",
+            Units.count(journal.findings.count - suspicions, "finding"),
+            Units.count(suspicions, "suspicion"),
         ].joined(separator: ", ")
         switch verdict {
         case .incomplete: return "INCOMPLETE: \(interruption ?? ""); \(counts)"

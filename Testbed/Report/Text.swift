@@ -1,9 +1,10 @@
-// Text.swift: keys, calls and counts as reports show them.
+// Text.swift: keys and calls as reports show them.
 // Belongs here: short descriptions without control characters. Never here: values, passwords or tokens.
 
 import Calls
 import Etcd
 import EtcdResponses
+import Formatting
 
 /// A text in which characters that a terminal or XML would interpret are escaped.
 func printable(_ text: String) -> String {
@@ -15,8 +16,6 @@ func printable(_ text: String) -> String {
         }
     }.joined()
 }
-
-func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
 extension Bytes {
     private static let shownMax = 100
@@ -90,9 +89,11 @@ extension Observation {
                     "\(response.created ? "created" : "progress") at revision \(response.revision)"
             }
             return
-                "\(counted(response.events.count, "event")), \(last.key.text) at \(last.modRevision)"
-        case .leaseGrant, .leaseKeepAlive: return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
-        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false: return "condition failed"
+                "\(Units.count(response.events.count, "event")), \(last.key.text) at \(last.modRevision)"
+        case .leaseGrant, .leaseKeepAlive:
+            return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
+        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false:
+            return "condition failed"
         default: return "revision \(DecodedHeaderOnlyResponse(valid: message)?.revision ?? 0)"
         }
     }

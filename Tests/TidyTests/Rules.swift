@@ -15,7 +15,7 @@ enum Rules {
     /// Parts that must run unchanged in a simulator: nothing outside may decide there.
     static let deterministicFolders = [
         "Sources/Raft", "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
-        "Sources/Member", "Sources/Query", "Sources/Services",
+        "Sources/Member", "Sources/Query", "Sources/Services", "Sources/Formatting",
         "Sources/Server/Gateway",
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",

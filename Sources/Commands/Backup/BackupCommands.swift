@@ -2,6 +2,7 @@
 // Belongs here: what is said, and the exit status. Never here: reading the archive (Offline/Archive).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Member
@@ -151,7 +152,7 @@ struct BackupCommands {
         }
         let logBytes = chains.reduce(0) { $0 &+ Self.logBytes(of: $1) }
         output.printLine(
-            "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
+            "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(Units.size(logBytes)) of log"
         )
     }
 

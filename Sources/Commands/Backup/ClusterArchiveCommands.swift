@@ -4,6 +4,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Member

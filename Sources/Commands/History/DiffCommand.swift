@@ -2,6 +2,7 @@
 // Belongs here: what is said. Never here: finding the states (HistorySession.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// `martlet diff PREFIX --from T [--to T]`.

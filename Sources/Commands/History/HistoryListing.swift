@@ -2,6 +2,7 @@
 // Belongs here: grouping by second, and telling mass deletions. Never here: reading them (HistoryCommand.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// Prints changes as they come, in bounded memory, or collects them for a JSON document.

@@ -2,6 +2,7 @@
 // Belongs here: how a key is shown. Never here: what each command says.
 
 internal import Etcd
+internal import Formatting
 
 /// Shows keys in lines and in JSON documents.
 enum KeyOutput {

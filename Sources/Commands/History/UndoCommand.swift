@@ -3,9 +3,9 @@
 // (UndoExecution.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
-internal import Server
 
 /// `martlet undo PREFIX --to T`.
 struct UndoCommand {

@@ -1,7 +1,7 @@
 // UndoReport.swift: what `martlet undo` prints about its plan and its result.
 // Belongs here: the lines, and the JSON fields, which are a promise to scripts. Never here: decisions.
 
-internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// The output of one undo; confined to its thread.

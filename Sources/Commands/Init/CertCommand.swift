@@ -1,6 +1,7 @@
 // CertCommand.swift: `martlet cert …`: adds members and clients to the output of `martlet init`, renews and lists.
 // Belongs here: their flags, and what they tell the operator. Never here: files (ClusterFolder.swift).
 
+internal import Formatting
 internal import Machine
 internal import Member
 internal import Offline

@@ -2,9 +2,9 @@
 // Belongs here: its flags, and what it tells the operator to do next. Never here: files (ClusterFolder.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
-internal import Server
 internal import Settings
 
 enum InitCommand {

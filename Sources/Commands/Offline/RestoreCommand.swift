@@ -4,6 +4,7 @@
 // Source: etcdutl/README.md of etcd, SNAPSHOT RESTORE.
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
 internal import Server

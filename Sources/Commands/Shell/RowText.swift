@@ -3,6 +3,7 @@
 // Source: go-dqlite's shell, observed, for the table; RFC 8259 and RFC 4180 for the others.
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 internal import Query
 
@@ -166,7 +167,7 @@ struct RowText {
     }
 
     /// The text on one line, with nothing in it that controls a terminal.
-    static func line(_ text: String) -> String { readable(Bytes(text), keepsLines: false) }
+    static func line(_ text: String) -> String { ReadableText.line(text) }
 
     static func readable(_ bytes: Bytes, keepsLines: Bool) -> String {
         String(

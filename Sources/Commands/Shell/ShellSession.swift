@@ -4,6 +4,7 @@
 // Source: go-dqlite's shell, observed: the form of each answer.
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Member

@@ -2,10 +2,10 @@
 // Belongs here: what is shown, how often, and the keys. Never here: the figures (ClusterUsage.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
 
 enum TopCommand {
     static let command = Command(

@@ -3,8 +3,8 @@
 
 internal import Calls
 internal import Etcd
+internal import Formatting
 internal import Member
-internal import Offline
 internal import Server
 internal import Transport
 

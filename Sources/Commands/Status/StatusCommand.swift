@@ -2,7 +2,7 @@
 // Belongs here: the flags, the deadline, and evidence that needs a login. Never here: asking (ClusterPoll.swift),
 // judging (Status/Diagnosis), layout (Diagnosis+Text.swift).
 
-internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Member

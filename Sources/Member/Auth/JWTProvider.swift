@@ -3,6 +3,7 @@
 // Source: RFC 7515, RFC 7519; Rules.md A4: the claims are username, revision and exp.
 
 internal import Etcd
+internal import Formatting
 
 /// The claims of a valid token.
 package struct JWTClaims: Equatable, Sendable {

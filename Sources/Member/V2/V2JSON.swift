@@ -2,6 +2,7 @@
 // Belongs here: field order, omitted fields, escaping. Never here: selecting nodes.
 // Source: etcd 3.5's responses, as written by Go's encoder.
 
+internal import Formatting
 internal import Storage
 
 /// Converts expiries in tree time (see V2Expiry.swift) to the dates and TTLs that clients see.
@@ -185,49 +186,5 @@ struct V2JSON {
     ) {
         open(node, path: path, showsContent: showsContent, times)
         close(node)
-    }
-}
-
-/// A time formatted as RFC 3339 in UTC, without trailing zeros in the fraction.
-package struct UTCTime: CustomStringConvertible {
-    private let seconds: Int64
-    private let fraction: Int64
-
-    package init(nanoseconds: Int64) {
-        let second: Int64 = 1_000_000_000
-        seconds = nanoseconds / second - (nanoseconds % second < 0 ? 1 : 0)
-        fraction = (nanoseconds % second + second) % second
-    }
-
-    package var description: String {
-        let day = seconds / 86_400 - (seconds % 86_400 < 0 ? 1 : 0)
-        let time = seconds - day * 86_400
-        // Count years from March, so that the leap day comes last; a 400-year era has 146,097 days.
-        let shifted = day + 719_468
-        let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
-        let dayOfEra = shifted - era * 146_097
-        let yearOfEra =
-            (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-        let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-        let shiftedMonth = (5 * dayOfYear + 2) / 153
-        let month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9
-        let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-        let date = [
-            Self.digits(year, 4), Self.digits(month, 2),
-            Self.digits(dayOfYear - (153 * shiftedMonth + 2) / 5 + 1, 2),
-        ].joined(separator: "-")
-        let clock = [time / 3600, time / 60 % 60, time % 60].map { Self.digits($0, 2) }
-        var text = "\(date)T\(clock.joined(separator: ":"))"
-        if fraction != 0 {
-            var digits = Substring(Self.digits(fraction, 9))
-            while digits.last == "0" { digits.removeLast() }
-            text += ".\(digits)"
-        }
-        return text + "Z"
-    }
-
-    private static func digits(_ number: Int64, _ count: Int) -> String {
-        let text = String(number)
-        return String(repeating: "0", count: max(0, count - text.utf8.count)) + text
     }
 }

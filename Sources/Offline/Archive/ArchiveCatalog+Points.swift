@@ -2,7 +2,8 @@
 // Belongs here: the search, and rejecting uncertain results. Never here: choosing a timeline
 // (ArchiveCatalog+Timelines.swift), replay (ArchiveRebuild.swift). All archive commands resolve their point here.
 
-package import Etcd
+internal import Etcd
+package import Formatting
 package import Member
 internal import Storage
 

@@ -1,7 +1,7 @@
 // ArchiveRebuild.swift: rebuilds a database from an archive into a scratch file.
 // Belongs here: choosing a base, where replay stops, error messages. Never here: reading the archive (Member/Archive).
 
-internal import Etcd
+internal import Formatting
 internal import Glibc
 package import Member
 package import Storage
@@ -69,7 +69,7 @@ package final class ArchiveRebuild {
             }
             try refresh(replay)
             if replay.revision > target.revision { try cut(to: target.revision, leases: leases) }
-            progress.finish(readableSize(UInt64(replay.logBytes)))
+            progress.finish(Units.size(UInt64(replay.logBytes)))
         }
         return try PastDatabase(connection, name: store.location, owner: self)
     }

@@ -2,6 +2,7 @@
 // Belongs here: parsing and printing. Never here: clocks, durations (HistoryPoint.swift).
 // Source: RFC 3339 section 5.6; localtime(3).
 
+internal import Formatting
 internal import Glibc
 
 /// Converts between text and seconds since 1970.
@@ -28,10 +29,7 @@ package enum CivilTime {
 
     /// Formats a time as "2026-01-02T13:03:00Z", for machine-readable output.
     package static func timestamp(_ second: Int64) -> String {
-        var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
-        gmtime_r(&time, &parts)
-        let date = "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
-        return "\(date)T\(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec))Z"
+        UTCTime(seconds: min(max(second, 0), 1 << 38)).description
     }
 
     private static func twoDigits(_ number: some BinaryInteger) -> String {

@@ -2,6 +2,7 @@
 // Belongs here: durable writes, leaving free space for the store. Never here: file formats (Member/Archive).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 package import Member
 internal import Storage
@@ -96,7 +97,7 @@ package final class DirectoryArchive: ArchiveStore {
         let free = try onDisk { () throws(DiskError) in try disk.freeBytes(folder) }
         guard free >= spareBytes() + UInt64(bytes.count) else {
             throw .full(
-                "\(location) has only \(readableSize(free)) free: use a larger, dedicated disk, or lower "
+                "\(location) has only \(Units.size(free)) free: use a larger, dedicated disk, or lower "
                     + "--martlet-backup-retention, which can free all but the newest base and its log"
             )
         }

@@ -7,7 +7,7 @@
 // Rows are read in id order, which needs none of the table's indexes. Per-key state is kept in a temporary database on
 // disk, so memory does not grow with the table.
 
-internal import Etcd
+internal import Formatting
 internal import Storage
 
 /// The `kine` table, scanned once on initialization; confined to its thread.

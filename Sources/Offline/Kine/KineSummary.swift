@@ -1,7 +1,7 @@
 // KineSummary.swift: a description of a source, available before it is imported.
 // Belongs here: the statistics and their formatting. Never here: collecting them.
 
-internal import Etcd
+internal import Formatting
 internal import Machine
 
 /// The report that `--dry-run` prints.

@@ -4,6 +4,7 @@
 // ExpireTime, Value, and Children: nodes by name, null for a key.
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Storage
 
@@ -184,11 +185,8 @@ enum RFC3339 {
             let hour = number(11..<13), let minute = number(14..<16), let second = number(17..<19),
             year >= 1970, year < 2262, (1...12).contains(month)
         else { return nil }
-        // Days by a calendar whose years begin in March, so that leap days come last.
-        let marchMonth = month > 2 ? month - 3 : month + 9
-        let marchYear = month > 2 ? year : year - 1
-        let days = marchYear * 365 + marchYear / 4 - marchYear / 100 + marchYear / 400 + (marchMonth * 153 + 2) / 5 + day
-        var seconds = (days - 719_469) * 86_400 + hour * 3600 + minute * 60 + second
+        let days = UTCTime.daysSince1970(year: year, month: month, day: day)
+        var seconds = days * 86_400 + hour * 3600 + minute * 60 + second
         var rest = bytes.dropFirst(19)
         var fraction: Int64 = 0
         if rest.first == UInt8(ascii: ".") {

@@ -4,7 +4,7 @@
 // "grpc_code" in streams) and of 3.6 ("code", "message") in one: clients of either read them.
 
 internal import Calls
-internal import Etcd
+internal import Formatting
 
 enum GatewayStatus {
     /// The HTTP status of a code.

@@ -3,7 +3,7 @@
 // Source: etcd 3.5's answers to the same forms. Names and values are bytes: clients need not send UTF-8.
 
 internal import Calls
-internal import Etcd
+internal import Formatting
 internal import Member
 internal import Transport
 

@@ -2,6 +2,7 @@
 // form. Belongs here: layout and escaping, so that no value can end a line or forge a field. Never
 // here: where lines go (LogSink.swift).
 
+internal import Formatting
 import Logging
 internal import Settings
 
@@ -116,18 +117,11 @@ enum LogLine {
                 return
             }
             switch scalar {
-            case "\"": append(#"\""#, to: &line)
-            case "\\": append(#"\\"#, to: &line)
-            case "\n": append(#"\n"#, to: &line)
-            case "\r": append(#"\r"#, to: &line)
-            case "\t": append(#"\t"#, to: &line)
             // Line and paragraph separators and the C1 block also end or hide lines in some
             // viewers.
-            case "\u{0}"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}", "\u{2029}":
-                append(#"\u"#, to: &line)
-                let hex = String(scalar.value, radix: 16)
-                append(String(repeating: "0", count: 4 - hex.count) + hex, to: &line)
-            default: line.append(contentsOf: UTF8.encode(scalar).map { Array($0) } ?? [])
+            case "\"", "\\", "\u{0}"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}", "\u{2029}":
+                JSONText.appendEscape(scalar, to: &line)
+            default: UTF8.encode(scalar) { line.append($0) }
             }
         }
     }

@@ -2,6 +2,7 @@
 // Belongs here: the exposition format 0.0.4. Never here: which metrics exist (Metrics.swift).
 // Source: Prometheus documentation, "Exposition formats".
 
+internal import Formatting
 internal import Member
 
 /// The labels of one series, as they stand in the text.
@@ -63,9 +64,9 @@ struct MetricFamily: Sendable {
             case .counter(let counter):
                 line(name, labels.text, "\(counter.value)", to: &text)
             case .gauge(let gauge):
-                line(name, labels.text, Self.number(gauge.value), to: &text)
+                line(name, labels.text, Units.exact(gauge.value), to: &text)
             case .computed(let read):
-                line(name, labels.text, Self.number(read()), to: &text)
+                line(name, labels.text, Units.exact(read()), to: &text)
             case .histogram(let histogram):
                 write(histogram, labels: labels.text, to: &text)
             }
@@ -78,10 +79,10 @@ struct MetricFamily: Sendable {
         if hidesUnused, total == 0 { return }
         let prefix = labels.isEmpty ? "" : "\(labels),"
         for (bound, count) in zip(histogram.buckets.bounds, snapshot.cumulative) {
-            line("\(name)_bucket", "\(prefix)le=\"\(Self.number(bound))\"", "\(count)", to: &text)
+            line("\(name)_bucket", "\(prefix)le=\"\(Units.exact(bound))\"", "\(count)", to: &text)
         }
         line("\(name)_bucket", "\(prefix)le=\"+Inf\"", "\(total)", to: &text)
-        line("\(name)_sum", labels, Self.number(snapshot.sum), to: &text)
+        line("\(name)_sum", labels, Units.exact(snapshot.sum), to: &text)
         line("\(name)_count", labels, "\(total)", to: &text)
     }
 
@@ -95,14 +96,6 @@ struct MetricFamily: Sendable {
         text += " "
         text += value
         text += "\n"
-    }
-
-    /// A number as Prometheus reads it, whole numbers without a point.
-    static func number(_ value: Double) -> String {
-        if value.isNaN { return "NaN" }
-        if value.isInfinite { return value < 0 ? "-Inf" : "+Inf" }
-        if let whole = Int64(exactly: value) { return "\(whole)" }
-        return "\(value)"
     }
 }
 

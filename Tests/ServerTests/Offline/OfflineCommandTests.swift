@@ -1,6 +1,7 @@
 // OfflineCommandTests.swift: words of commands, forms of results, names of backups.
 // Belongs here: what needs no files. Never here: running commands (Tests/Conformance).
 
+import Formatting
 import Storage
 import Testing
 
@@ -167,7 +168,7 @@ import Testing
             (2_100_000, "2.1 MB"), (12_345_678_901, "12 GB"),
         ])
     func sizes(bytes: UInt64, text: String) {
-        #expect(readableSize(bytes) == text)
+        #expect(Units.size(bytes) == text)
     }
 
     @Test("backup: names sort by time, and are read back")

@@ -2,6 +2,7 @@
 // Source of the expectations: /metrics of etcd 3.5.16 and Prometheus's text format 0.0.4.
 
 import Dispatch
+import Formatting
 import Storage
 import Synchronization
 import TestSupport
@@ -352,7 +353,7 @@ import Testing
             (.infinity, "+Inf"), (-.infinity, "-Inf"), (.nan, "NaN"), (5e-05, "5e-05"),
         ] as [(Double, String)])
     func numbers(value: Double, text: String) {
-        #expect(MetricFamily.number(value) == text)
+        #expect(Units.exact(value) == text)
     }
 
     @Test("process: the kernel's files are read, with names that hold brackets and spaces")

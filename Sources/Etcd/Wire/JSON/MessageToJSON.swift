@@ -3,6 +3,8 @@
 // Source: protobuf's JSON mapping with etcd's options: proto names, no fields that are 0 or empty.
 // Input may arrive in chunks, so a long list is converted as it is read and is never held in memory as a whole.
 
+internal import Formatting
+
 /// Converts one message incrementally; the elements of a repeated field must be adjacent, as Martlet writes them.
 package struct MessageToJSON {
     private let table: DescriptorTable

@@ -2,7 +2,6 @@
 // Belongs here: its files as objects. Never here: signing and sending requests (S3Bucket.swift).
 // Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
 
-internal import Etcd
 internal import Machine
 internal import Member
 internal import Query
@@ -94,9 +93,9 @@ final class S3Archive: ArchiveStore {
         } catch .refused(404, let reason, _) where reason.hasPrefix("NoSuchKey") {
             throw .missing(file: location + path)
         } catch .refused(_, let reason, _) where Self.fullCodes.contains(where: reason.hasPrefix) {
-            throw .full("\(location)\(path): \(readableLine(reason))")
+            throw .full("\(location)\(path): \(ReadableText.line(reason))")
         } catch {
-            throw .unavailable("\(location)\(path): \(readableLine("\(error)"))")
+            throw .unavailable("\(location)\(path): \(ReadableText.line("\(error)"))")
         }
     }
 
@@ -109,11 +108,4 @@ final class S3Archive: ArchiveStore {
         ]
         return entities.reduce(text) { $0.replacing($1.0, with: $1.1) }
     }
-}
-
-/// A bucket's message on one line, with nothing in it that controls a terminal.
-private func readableLine(_ text: String) -> String {
-    String(
-        decoding: Bytes(text).withUnsafeBytes { ReadableText.of($0, keepsLines: false) },
-        as: UTF8.self)
 }

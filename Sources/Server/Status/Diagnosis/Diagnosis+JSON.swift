@@ -1,7 +1,8 @@
 // Diagnosis+JSON.swift: the diagnosis for programs: `martlet status --format=json`, and the status page.
 // Belongs here: the fields and their names, which are a promise to scripts. Never here: text for people.
 
-package import Etcd
+internal import Etcd
+package import Formatting
 
 extension JSON {
     /// A number with at most three decimals.
@@ -10,7 +11,7 @@ extension JSON {
             self = .null
             return
         }
-        self.init(literal: MetricFamily.number((value * 1000).rounded() / 1000))
+        self.init(literal: Units.exact((value * 1000).rounded() / 1000))
     }
 }
 

@@ -2,6 +2,7 @@
 // Belongs here: their order, and how they add up. Never here: the rules (Survey+….swift), presentation.
 
 internal import Etcd
+internal import Formatting
 
 /// Something that an operator should act on.
 package struct Finding {

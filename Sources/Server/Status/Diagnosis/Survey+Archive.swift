@@ -2,6 +2,7 @@
 // Belongs here: when the archive is at risk, and the advice. Never here: scheduled backups (Survey+Storage.swift).
 
 internal import Etcd
+internal import Formatting
 
 extension Survey {
     var archiveFindings: [Finding] {

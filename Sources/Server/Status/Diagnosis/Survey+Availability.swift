@@ -2,6 +2,7 @@
 // Belongs here: these rules and their words. Never here: storage, certificates and settings (the files beside it).
 
 internal import Etcd
+internal import Formatting
 
 extension Survey {
     var availabilityFindings: [Finding] {

@@ -1,6 +1,8 @@
 // Survey+Certificates.swift: findings about certificates that do not fit, have expired or cannot be loaded.
 // Belongs here: these rules and their words. Never here: reading certificates (Configuration+Certificates.swift).
 
+internal import Formatting
+
 extension Survey {
     var certificateFindings: [Finding] {
         reporting.compactMap(address) + reporting.compactMap(file) + [expiry].compactMap { $0 }

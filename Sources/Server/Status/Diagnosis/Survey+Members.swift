@@ -2,6 +2,7 @@
 // Belongs here: these rules and their words. Never here: members that are down (Survey+Availability.swift).
 
 internal import Etcd
+internal import Formatting
 
 extension Survey {
     /// A rolling restart or two stay below this.

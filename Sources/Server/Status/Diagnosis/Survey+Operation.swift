@@ -1,7 +1,7 @@
 // Survey+Operation.swift: findings about load, latency, clocks, releases and settings.
 // Belongs here: these rules, their thresholds and their words. Never here: availability, storage and certificates.
 
-internal import Etcd
+internal import Formatting
 
 extension Survey {
     /// One API server is a cluster's only client, and sends far fewer requests.

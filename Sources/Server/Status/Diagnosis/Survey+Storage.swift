@@ -1,6 +1,8 @@
 // Survey+Storage.swift: findings about disks, corruption, the quota, compaction and backups.
 // Belongs here: these rules, their thresholds and their words. Never here: the network, certificates and settings.
 
+internal import Formatting
+
 extension Survey {
     /// Five times what the hardware requirements allow for the slowest fsyncs.
     private static let slowFsyncMicroseconds: Int64 = 50_000

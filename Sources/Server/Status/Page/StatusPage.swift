@@ -4,6 +4,7 @@
 
 internal import DequeModule
 internal import Etcd
+internal import Formatting
 internal import Machine
 internal import Member
 internal import NIOCore

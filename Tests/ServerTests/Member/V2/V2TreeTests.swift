@@ -2,6 +2,7 @@
 // Belongs here: what no client can see, or not without waiting. Never here: answers that a client can compare with
 // etcd's (Tests/Conformance/test_v2_random.py).
 
+import Formatting
 import Storage
 import Testing
 
