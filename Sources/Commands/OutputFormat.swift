@@ -1,7 +1,7 @@
 // OutputFormat.swift: the flag --format of the commands that print text or one JSON document.
 // Belongs here: parsing the flag, choosing stdout or stderr. Never here: the output of a command.
 
-internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// Human-readable text, or one JSON document.

@@ -2,9 +2,9 @@
 // Belongs here: its flags, detecting dead members, and output. Never here: predicting the result (ScalePlan.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
-internal import Server
 internal import Storage
 
 enum ScaleCommand {

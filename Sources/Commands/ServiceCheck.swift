@@ -2,6 +2,7 @@
 // Belongs here: problems that loading the settings as root would miss. Never here: settings (CheckCommand.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Member
 internal import NIOCore

@@ -2,7 +2,14 @@
 // Belongs here: which bytes are written as \xNN. Never here: quotes of JSON and CSV (Commands/Shell).
 
 package enum ReadableText {
-    /// Escapes invalid UTF-8, control characters and bidirectional formatting characters as \xNN.
+    /// The text on one line, with nothing in it that controls a terminal.
+    package static func line(_ text: String) -> String {
+        String(
+            decoding: Array(text.utf8).withUnsafeBytes { of($0, keepsLines: false) }, as: UTF8.self)
+    }
+
+    /// The bytes, with \xNN for what is no UTF-8, and for what would not stand there as a character but steer a
+    /// terminal or turn the text behind it round.
     ///
     /// - Parameter keepsLines: true to leave line breaks and tabs unescaped.
     package static func of(_ bytes: UnsafeRawBufferPointer, keepsLines: Bool) -> [UInt8] {

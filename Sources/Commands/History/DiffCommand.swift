@@ -2,6 +2,7 @@
 // Belongs here: the flags and the output. Never here: finding the states (HistorySession.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// `martlet diff PREFIX --from T [--to T]`.

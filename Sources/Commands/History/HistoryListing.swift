@@ -2,6 +2,7 @@
 // Belongs here: grouping by second, and flagging mass deletions. Never here: reading changes (HistoryCommand.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 
 /// Prints changes as they come, in bounded memory, or collects them for a JSON document.

@@ -2,6 +2,7 @@
 // Belongs here: formatting keys. Never here: the rest of each command's output.
 
 internal import Etcd
+internal import Formatting
 
 enum KeyOutput {
     /// Formats a line with an action word, the key, and the title of its Kubernetes object, if any.

@@ -3,6 +3,7 @@
 // Source: go-dqlite's shell, observed, for the table; RFC 8259 and RFC 4180 for the others.
 
 internal import Etcd
+internal import Formatting
 internal import Offline
 internal import Query
 
@@ -164,8 +165,8 @@ struct RowText {
         return "=+-@\t\r\n\u{ff1d}\u{ff0b}\u{ff0d}\u{ff20}".unicodeScalars.contains(first)
     }
 
-    /// The text on one line, without terminal control characters.
-    static func line(_ text: String) -> String { readable(Bytes(text), keepsLines: false) }
+    /// The text on one line, with nothing in it that controls a terminal.
+    static func line(_ text: String) -> String { ReadableText.line(text) }
 
     static func readable(_ bytes: Bytes, keepsLines: Bool) -> String {
         String(

@@ -3,6 +3,7 @@
 // Source: go-dqlite's shell, observed: the output format of each command.
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Member

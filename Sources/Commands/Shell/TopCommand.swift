@@ -2,10 +2,10 @@
 // Belongs here: the display, its refresh, and keyboard input. Never here: collecting the data (ClusterUsage.swift).
 
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
 
 enum TopCommand {
     static let command = Command(

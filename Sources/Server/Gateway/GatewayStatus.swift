@@ -4,7 +4,7 @@
 // "grpc_code" in streams) with those of 3.6 ("code", "message"), so that clients of each version can read them.
 
 internal import Calls
-internal import Etcd
+internal import Formatting
 
 enum GatewayStatus {
     static func http(_ code: GRPCCode) -> Int {

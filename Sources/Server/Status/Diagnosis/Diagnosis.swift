@@ -2,6 +2,7 @@
 // Belongs here: ordering findings, and deriving the verdict. Never here: the rules (Survey+….swift), presentation.
 
 internal import Etcd
+internal import Formatting
 
 /// Something that an operator should act on.
 package struct Finding {

@@ -2,6 +2,7 @@
 // Belongs here: these rules and their messages. Never here: storage, certificates and settings.
 
 internal import Etcd
+internal import Formatting
 
 extension Survey {
     var availabilityFindings: [Finding] {

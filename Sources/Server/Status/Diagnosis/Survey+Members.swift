@@ -2,6 +2,7 @@
 // Belongs here: these rules and their messages. Never here: members that are down (Survey+Availability.swift).
 
 internal import Etcd
+internal import Formatting
 
 extension Survey {
     /// This many disconnects in five minutes count as flapping; one or two rolling restarts cause fewer.

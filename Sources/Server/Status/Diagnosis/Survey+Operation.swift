@@ -1,7 +1,7 @@
 // Survey+Operation.swift: findings about load, latency, clocks, releases and settings.
 // Belongs here: these rules, their thresholds and messages. Never here: availability, storage and certificates.
 
-internal import Etcd
+internal import Formatting
 
 extension Survey {
     /// High enough not to flag a Kubernetes API server, which is often a cluster's only client.
