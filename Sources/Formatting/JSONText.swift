@@ -22,7 +22,9 @@ package enum JSONText {
         bytes.append(UInt8(ascii: "\""))
     }
 
-    /// Appends the escape sequence of a scalar below U+10000. The caller decides which scalars need one.
+    /// Appends the escape sequence of a scalar below U+10000.
+    ///
+    /// The caller decides which scalars need one.
     package static func appendEscape(_ scalar: Unicode.Scalar, to bytes: inout [UInt8]) {
         bytes.append(UInt8(ascii: "\\"))
         switch scalar {

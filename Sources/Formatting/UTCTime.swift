@@ -1,7 +1,9 @@
 // UTCTime.swift: the Gregorian calendar in UTC, and times as RFC 3339 text.
 // Belongs here: date arithmetic. Never here: clocks, time zones (CivilTime.swift).
 
-/// A moment in year 0 or later. Its `description` has no trailing zeros in the fraction, as in Go.
+/// A moment in year 0 or later.
+///
+/// Its `description` has no trailing zeros in the fraction, as in Go.
 package struct UTCTime: CustomStringConvertible {
     private let seconds: Int64
     private let nanoseconds: Int64

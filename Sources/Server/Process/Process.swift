@@ -10,7 +10,9 @@ internal import Offline
 package import Settings
 internal import Storage
 
-/// Sets the process up for a command or a server. It must run before any file is opened.
+/// Sets the process up for a command or a server.
+///
+/// It must run before any file is opened.
 package func prepareProcess() {
     openStandardStreams()
     // Writing to a disconnected client must fail that connection, not kill the process.
