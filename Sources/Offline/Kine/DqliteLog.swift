@@ -42,7 +42,7 @@ struct DqliteLog {
             if parts[0] == "open" {
                 open.append(Open(path: path, number: number))
             } else if name.utf8.count == 33, let first = UInt64(parts[0]),
-                (1...number).contains(first)
+                first >= 1, first <= number
             {
                 closed.append(Closed(path: path, first: first, last: number))
             }
