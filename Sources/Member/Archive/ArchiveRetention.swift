@@ -34,14 +34,10 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
-            // A superseded chain's indexes may belong to a discarded history, so do not compare them with its
-            // siblings'.
-            let candidates =
-                chain.name == current.name
-                ? chains : chains.filter(current.supersedes) + chains.filter(chain.supersedes)
             // Checking a base can mean reading it, so check the first base only if it would replace another chain.
-            let isFirstNeeded = candidates.contains {
-                Self.isReplaced($0, by: chain, from: first)
+            let isCurrent = chain.name == current.name
+            let isFirstNeeded = chains.contains {
+                Self.isReplaced($0, by: chain, from: first, isCurrent: isCurrent)
             }
             guard
                 let kept = try newestExpiredBase(
@@ -50,9 +46,10 @@ struct ArchiveRetention {
                 continue
             }
             paths += try files(of: chain.name, before: kept)
-            for other in candidates
-            where other.name != current.name && !removed.contains(other.name) {
-                guard Self.isReplaced(other, by: chain, from: kept) else { continue }
+            for other in chains where other.name != current.name && !removed.contains(other.name) {
+                guard Self.isReplaced(other, by: chain, from: kept, isCurrent: isCurrent) else {
+                    continue
+                }
                 removed.append(other.name)
                 paths += try files(of: other.name, before: nil)
                 paths += ([WriterMark.name] + ChainName.folders + [""]).map { other.name.path + $0 }
@@ -62,11 +59,14 @@ struct ArchiveRetention {
     }
 
     /// Whether `other` has nothing newer than `base` of `chain`, and so can be removed.
+    ///
+    /// Only the current chain's indexes are compared with a sibling's, because a superseded chain may hold a history
+    /// that a rollback discarded, with higher indexes than any live chain.
     private static func isReplaced(
-        _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName
+        _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName, isCurrent: Bool
     ) -> Bool {
         chain.supersedes(other)
-            || other.isSibling(of: chain) && !other.bases.isEmpty
+            || isCurrent && other.isSibling(of: chain) && !other.bases.isEmpty
                 && other.end?.index ?? 0 < base.start
     }
 
