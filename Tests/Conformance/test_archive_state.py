@@ -330,6 +330,19 @@ def test_a_time_before_a_rollback_needs_a_source(tmp_path):
             assert set(contents(other)) == {b"/discarded"}
 
 
+def test_a_rollback_is_recorded_before_the_new_base_is_complete(tmp_path):
+    with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
+        put_archived(client, tmp_path, b"/discarded")
+        point = next_second()
+        put_archived(client, tmp_path, b"/later")
+        server.stop()
+        copy.flags.append("--martlet-backup-bytes-per-second=1")
+        at = f"--endpoints={copy.start().endpoint}"
+        wait_until(lambda: "put back from a copy" in martlet("history", "/", f"--since={point}", at).stderr,
+                   "the warning")
+        assert "archived a base" not in copy.log()
+
+
 def test_a_time_before_a_restore_that_kept_the_revisions_needs_a_source(tmp_path):
     with archiving(tmp_path) as server, Client(server.endpoint) as client:
         kept = put_archived(client, tmp_path, b"/a", b"kept")
