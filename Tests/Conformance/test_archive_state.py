@@ -398,6 +398,18 @@ def test_a_member_that_archived_for_itself_reports_a_lag_without_its_flags(tmp_p
 
 
 @pytest.mark.cluster
+def test_a_member_that_archives_for_itself_reports_a_lag_without_a_leader(tmp_path):
+    with Cluster(3, flags=flags(tmp_path, "--martlet-backup-from=member")) as cluster:
+        writer, *others = cluster.members
+        martlet("backup", "check", f"--endpoints={writer.endpoint}")
+        for member in others:
+            member.kill()
+        wait_until(lambda: metric(writer, "lag_seconds") > 2, "the lag")
+        others[0].start()
+        wait_until(lambda: metric(writer, "lag_seconds") < 1, "the end of the lag")
+
+
+@pytest.mark.cluster
 def test_status_reports_followers_whose_leader_has_never_archived(tmp_path):
     with Cluster(3, start=False) as cluster:
         cluster.members[0].start(wait=False)

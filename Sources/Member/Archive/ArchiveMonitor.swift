@@ -17,6 +17,10 @@ package struct ArchiveMonitor: Sendable {
     /// The latest progress of any writer, including this member.
     private var known = ArchiveProgress.empty
     private var completeAt: Tick
+    /// A revision that this member has applied and no writer has reported yet, and when it was first seen.
+    ///
+    /// A follower that writes its own chain cannot tell when it falls behind, but the other members can.
+    private var unreported: (revision: Int64, since: Tick)?
     private var isWriter = false
     /// Whether the leader is another member that sends no reports, as older releases do.
     private var leaderSendsNoReports = false
@@ -32,6 +36,7 @@ package struct ArchiveMonitor: Sendable {
         reports.append((sender, progress, now))
         guard progress.writer == sender, !isWriter else { return }
         known = progress
+        if let unreported, progress.revision >= unreported.revision { self.unreported = nil }
         let lag = min(progress.lagMilliseconds, now.milliseconds)
         completeAt = max(completeAt, Tick(milliseconds: now.milliseconds - lag))
     }
@@ -50,13 +55,19 @@ package struct ArchiveMonitor: Sendable {
     ///
     /// - Parameters:
     ///   - record: the cluster's archive record if this member has no backup flags, and otherwise nil.
-    ///   - hash: the hash of this member's database.
-    package mutating func noteIdle(record: ArchiveRecord?, leader: UInt64, hash: UInt64, now: Tick)
-    {
+    ///   - state: the hash and the revision of this member's database.
+    package mutating func noteIdle(
+        record: ArchiveRecord?, leader: UInt64, state: (hash: UInt64, revision: Int64), now: Tick
+    ) {
         lacksFlags = record?.location.isEmpty == false
         (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
         leaderSendsNoReports = leader != 0 && !hasReports(from: leader, now: now)
-        if !isExpected || leaderSendsNoReports || known.hash == hash { completeAt = now }
+        if !isExpected || leaderSendsNoReports || known.hash == state.hash { completeAt = now }
+        if record?.hasMemberChains != true {
+            unreported = nil
+        } else if unreported == nil, state.revision > known.revision {
+            unreported = (state.revision, now)
+        }
     }
 
     /// Whether `sender` is this member or has reported recently; releases up to b88ff637 never report.
@@ -83,7 +94,10 @@ package struct ArchiveMonitor: Sendable {
             return progress
         }
         let writers = freshReports(now).filter { $0.progress.writer == $0.member }.map(\.progress)
-        if let best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) { return best }
+        if var best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) {
+            best.lagMilliseconds = max(best.lagMilliseconds, now.since(unreported?.since ?? now))
+            return best
+        }
         (progress.writer, progress.hasConflict) = (0, false)
         if !isExpected { return .empty }
         if leaderSendsNoReports { progress.lagMilliseconds = 0 }

@@ -257,7 +257,7 @@ package final class Archiver {
         if isContiguous == false, !isUrgent {
             try startChain(at: context, followsRollback: false)
             report(.gap(after: chain.tail.end.revision, reason: Self.releasedReason))
-        } else if chain.tail.cursor >= committed, chain.base != nil {
+        } else if chain.tail.cursor >= committed, chain.base != nil, context.hasLeader {
             (completeAt, behindSince) = (context.now, nil)
         }
         return isFull

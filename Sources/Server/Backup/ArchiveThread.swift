@@ -251,8 +251,8 @@ final class ArchiveThread: @unchecked Sendable {
         let status = inbox.status
         metrics.monitor.withLock {
             $0.noteIdle(
-                record: record, leader: status.leader, hash: status.databaseHash,
-                now: MonotonicClock.now)
+                record: record, leader: status.leader,
+                state: (status.databaseHash, status.revision), now: MonotonicClock.now)
         }
     }
 

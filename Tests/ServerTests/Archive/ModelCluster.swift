@@ -215,7 +215,8 @@ final class ModelCluster {
                 processes[member].monitor.noteIdle(
                     record: archiver == nil ? record : nil,
                     leader: world.ids[leader],
-                    hash: world[member].status.databaseHash, now: now)
+                    state: (world[member].status.databaseHash, world[member].status.revision),
+                    now: now)
             }
             processes[member].hadTurn = hasTurn
         }
