@@ -11,7 +11,7 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         package init(rawValue: Int32) { self.rawValue = rawValue }
 
         package static let read = Action(rawValue: 0)
-        /// Records the location and chain that the leader writes to; if both are empty, members write their own chains.
+        /// Records the location and chain that the leader writes to.
         package static let register = Action(rawValue: 1)
         /// Makes a change that has no revision, for `martlet backup check`.
         package static let check = Action(rawValue: 2)
@@ -21,9 +21,13 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         /// A no-op request that makes an idle leader check its wall clock for jumps.
         package static let checkClock = Action(rawValue: 5)
         package static let recordRollback = Action(rawValue: 6)
+        /// Records that members write their own chains.
+        package static let registerMemberChain = Action(rawValue: 7)
 
         /// Whether only members send this action, in which case user authorization is skipped.
-        package var isInternal: Bool { [.register, .checkClock, .recordRollback].contains(self) }
+        package var isInternal: Bool {
+            [.register, .registerMemberChain, .checkClock, .recordRollback].contains(self)
+        }
     }
 
     package var action = Action.read

@@ -175,7 +175,7 @@ package final class Archiver {
         }
         guard chain?.base != nil, let name = chain?.name.text else { return nil }
         guard settings.member == 0 else {
-            return record.hasMemberChains ? nil : ArchiveRequest(.register)
+            return record.hasMemberChains ? nil : ArchiveRequest(.registerMemberChain)
         }
         guard (record.location, record.chain) != (settings.destination, name) else { return nil }
         return ArchiveRequest(.register, location: settings.destination, chain: name)

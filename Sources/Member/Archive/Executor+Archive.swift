@@ -27,7 +27,7 @@ extension Executor {
         }
         var record = stored
         switch request.action {
-        case .register where request.location.isEmpty: record.hasMemberChains = true
+        case .registerMemberChain: record.hasMemberChains = true
         case .register:
             (record.location, record.chain) = (request.location, request.chain)
         case .recordRollback:
