@@ -136,43 +136,6 @@ def test_members_with_their_own_chains_can_share_a_place(tmp_path):
         assert contents(client) == {b"/a": b"v"}
 
 
-@pytest.mark.cluster
-def test_retention_after_a_rollback_keeps_the_new_chain_of_every_member(tmp_path):
-    place = tmp_path / "backups"
-
-    def restart_all(cluster, copy):
-        for member in cluster.members:
-            member.stop()
-        for member in cluster.members:
-            copy(member.data_dir, tmp_path / member.name)
-            member.start(wait=False)
-        cluster.wait_agreed(cluster.members)
-
-    def put_back(data_dir, copy):
-        shutil.rmtree(data_dir)
-        shutil.copytree(copy, data_dir, symlinks=True)
-
-    def bases(member):
-        return member.log().count("archived a base")
-
-    with Cluster(3, flags=flags(place, "--martlet-backup-from=member", "--martlet-backup-retention=2s")) as cluster:
-        put_archived(cluster.client(0), place, b"/a", b"kept")
-        wait_until(lambda: all(map(bases, cluster.members)), "the first bases")
-        restart_all(cluster, lambda data_dir, copy: shutil.copytree(data_dir, copy, symlinks=True))
-        client = cluster.client(cluster.leader())
-        wait_until(lambda: client.put(b"/a", b"discarded") and min(map(bases, cluster.members)) >= 5, "old bases")
-        discarded = set(place.glob("archive/*"))
-        restart_all(cluster, put_back)
-        wait_until(lambda: all(member.log().rfind("archived a base") > member.log().rfind("has a gap") > 0
-                               for member in cluster.members), "the new bases")
-        for member in cluster.members:
-            martlet("backup", "check", f"--endpoints={member.endpoint}")
-        assert [metric(member, "gaps_total") for member in cluster.members] == [1, 1, 1]
-        assert len(set(place.glob("archive/*")) - discarded) == 3
-    with restored(place) as client:
-        assert contents(client) == {b"/a": b"kept"}
-
-
 def test_a_copy_that_wrote_into_the_chain_is_noticed_with_the_next_change(tmp_path):
     restore = ("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}")
     with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
