@@ -1,5 +1,5 @@
 // V2JSON.swift: the JSON encoding of API v2 nodes and events.
-// Belongs here: field order, omitted fields, escaping. Never here: selecting nodes.
+// Belongs here: field order, omitted fields. Never here: selecting nodes, escapes (JSONText.swift).
 // Source: etcd 3.5's responses, as written by Go's encoder.
 
 internal import Formatting
@@ -43,105 +43,15 @@ struct V2JSON {
     mutating func append(text: [UInt8]) {
         bytes.append(UInt8(ascii: "\""))
         text.withUnsafeBufferPointer { text in
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.escapedAtOnce) { buffer in
-                var rest = text[...]
-                while !rest.isEmpty {
-                    let count = Self.escape(&rest, into: buffer)
-                    bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<count]))
-                }
-            }
+            JSONText.escape(text, style: .go) { bytes.append(contentsOf: $0) }
         }
         bytes.append(UInt8(ascii: "\""))
     }
 
     static func escapedCount(_ text: [UInt8]) -> Int {
-        text.withUnsafeBufferPointer { text in
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: escapedAtOnce) { buffer in
-                var (rest, count) = (text[...], 0)
-                while !rest.isEmpty { count += escape(&rest, into: buffer) }
-                return count
-            }
-        }
-    }
-
-    private static let escapedAtOnce = 1024
-    /// The maximum output for one character or invalid byte.
-    private static let escapeBytesMax = 6
-
-    /// Consumes and escapes as much of `text` as fits in `buffer`; returns the number of bytes written.
-    private static func escape(
-        _ text: inout Slice<UnsafeBufferPointer<UInt8>>,
-        into buffer: UnsafeMutableBufferPointer<UInt8>
-    ) -> Int {
         var count = 0
-        func put(_ letters: StaticString) {
-            for position in 0..<letters.utf8CodeUnitCount {
-                buffer[count + position] = letters.utf8Start[position]
-            }
-            count += letters.utf8CodeUnitCount
-        }
-        var position = text.startIndex
-        while position < text.endIndex, count <= buffer.count - escapeBytesMax {
-            let byte = text[position]
-            var length = 1
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"):
-                buffer[count] = UInt8(ascii: "\\")
-                buffer[count + 1] = byte
-                count += 2
-            case 0x08: put("\\b")
-            case 0x09: put("\\t")
-            case 0x0a: put("\\n")
-            case 0x0c: put("\\f")
-            case 0x0d: put("\\r")
-            case 0..<0x20, UInt8(ascii: "<"), UInt8(ascii: ">"), UInt8(ascii: "&"):
-                put("\\u00")
-                buffer[count] = UInt8(ascii: "0") + byte >> 4
-                buffer[count + 1] = digits.utf8Start[Int(byte & 15)]
-                count += 2
-            case 0x20..<0x80:
-                buffer[count] = byte
-                count += 1
-            default:
-                length = characterLength(text[position...])
-                // Invalid UTF-8 becomes U+FFFD; clients may send any bytes.
-                if length == 0 { put("\\ufffd") }
-                let isLineEnd = length == 3 && byte == 0xe2 && text[position + 1] == 0x80
-                if isLineEnd, text[position + 2] == 0xa8 {
-                    put("\\u2028")
-                } else if isLineEnd, text[position + 2] == 0xa9 {
-                    put("\\u2029")
-                } else {
-                    for offset in 0..<length { buffer[count + offset] = text[position + offset] }
-                    count += length
-                }
-            }
-            position += max(1, length)
-        }
-        text = text[position...]
+        text.withUnsafeBufferPointer { JSONText.escape($0, style: .go) { count += $0.count } }
         return count
-    }
-
-    private static let digits: StaticString = "0123456789abcdef"
-
-    /// Returns the length of the multibyte UTF-8 sequence at the start of `text`; 0 if it is not valid.
-    ///
-    /// Source: RFC 3629, section 4.
-    private static func characterLength(_ text: Slice<UnsafeBufferPointer<UInt8>>) -> Int {
-        let start = text.startIndex
-        func has(_ offset: Int, _ range: ClosedRange<UInt8> = 0x80...0xbf) -> Bool {
-            start + offset < text.endIndex && range ~= text[start + offset]
-        }
-        switch text[start] {
-        case 0xc2...0xdf: return has(1) ? 2 : 0
-        case 0xe0: return has(1, 0xa0...0xbf) && has(2) ? 3 : 0
-        case 0xed: return has(1, 0x80...0x9f) && has(2) ? 3 : 0
-        case 0xe1...0xef: return has(1) && has(2) ? 3 : 0
-        case 0xf0: return has(1, 0x90...0xbf) && has(2) && has(3) ? 4 : 0
-        case 0xf1...0xf3: return has(1) && has(2) && has(3) ? 4 : 0
-        case 0xf4: return has(1, 0x80...0x8f) && has(2) && has(3) ? 4 : 0
-        default: return 0
-        }
     }
 
     /// Opens a node's JSON object and appends the fields that precede its children.

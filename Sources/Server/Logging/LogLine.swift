@@ -108,20 +108,13 @@ enum LogLine {
 
     /// Appends text with JSON escapes, truncated to `LogLimits.textBytesMax` at a Unicode scalar boundary.
     private static func escape(_ text: String, to line: inout [UInt8]) {
-        var budget = LogLimits.textBytesMax
-        for scalar in text.unicodeScalars {
-            budget -= UTF8.width(scalar)
-            guard budget >= 0 else {
-                append("…(cut)", to: &line)
-                return
-            }
-            switch scalar {
-            // Line and paragraph separators and the C1 block also end or hide lines in some
-            // viewers.
-            case "\"", "\\", "\u{0}"..<" ", "\u{7F}"..."\u{9F}", "\u{2028}", "\u{2029}":
-                JSONText.appendEscape(scalar, to: &line)
-            default: UTF8.encode(scalar) { line.append($0) }
-            }
+        var text = text
+        text.withUTF8 { bytes in
+            var end = min(bytes.count, LogLimits.textBytesMax)
+            while end < bytes.count, UTF8.isContinuation(bytes[end]) { end -= 1 }
+            let kept = UnsafeBufferPointer(rebasing: bytes[..<end])
+            JSONText.escape(kept, style: .log) { line.append(contentsOf: $0) }
+            if end < bytes.count { append("…(cut)", to: &line) }
         }
     }
 }
