@@ -189,9 +189,9 @@ let package = Package(
             path: "Simulation",
             exclude: ["Responses", "Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md"],
             swiftSettings: strict),
-        // Experiments on failover. It needs the core alone, so that a researcher builds it in seconds.
+        // Experiments on failover. It needs only the core and Formatting, so that a researcher builds it in seconds.
         .target(
-            name: "Lab", dependencies: ["Raft"], path: "Lab",
+            name: "Lab", dependencies: ["Raft", "Formatting"], path: "Lab",
             exclude: ["Example", "Experiments", "Processes", "Run"], swiftSettings: strict),
         .executableTarget(
             name: "martlet-lab", dependencies: ["Lab"], path: "Lab/Run", swiftSettings: strict),

@@ -1,7 +1,7 @@
 // Timestamp.swift: the clock times in a latency trace.
 // Belongs here: ISO 8601 and times of day. Never here: plain numbers (TraceColumns.swift).
 
-import Glibc
+import Formatting
 
 /// Reads `14:03:07.5`, and `2026-01-31 14:03:07` with an optional `T` and time zone.
 enum Timestamp {
@@ -16,15 +16,14 @@ enum Timestamp {
             guard let time = seconds(ofClock: text[...]).map({ $0 * 1e6 }) else { return nil }
             return time + (((previous ?? time) - time) / day).rounded() * day
         }
-        let date = parts[0].split { $0 == "-" || $0 == "/" }.map { Int32($0) ?? 0 }
+        let date = parts[0].split { $0 == "-" || $0 == "/" }.map { Int64($0) ?? 0 }
         let clock = parts[1].prefix { !" Z+-".contains($0) }
         guard date.count == 3, (1970...9999).contains(date[0]), (1...12).contains(date[1]),
             (1...31).contains(date[2]), let time = seconds(ofClock: clock),
             let offset = seconds(ofZone: parts[1].dropFirst(clock.count).filter { $0 != " " })
         else { return nil }
-        var fields = tm()
-        (fields.tm_year, fields.tm_mon, fields.tm_mday) = (date[0] - 1900, date[1] - 1, date[2])
-        return (Double(timegm(&fields)) + time - offset) * 1e6
+        let days = UTCTime.daysSince1970(year: date[0], month: date[1], day: date[2])
+        return (Double(days * 86_400) + time - offset) * 1e6
     }
 
     private static func seconds(ofClock text: Substring) -> Double? {

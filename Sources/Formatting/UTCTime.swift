@@ -46,12 +46,13 @@ package struct UTCTime: CustomStringConvertible {
         put(nanoseconds / unit, from: 100_000_000 / unit, then: "Z")
     }
 
-    /// The inverse of `date(daysSince1970:)`.
+    /// The inverse of `date(daysSince1970:)`; a month or day out of range carries over, as in timegm(3).
     package static func daysSince1970(year: Int64, month: Int64, day: Int64) -> Int64 {
-        let (year, month) = month > 2 ? (year, month - 3) : (year - 1, month + 9)
-        let leapDays: Int64 = year / 4 - year / 100 + year / 400
-        let dayOfYear: Int64 = (month * 153 + 2) / 5 + day - 1
-        return year * 365 + leapDays + dayOfYear - 719_468
+        let (carry, marchMonth) = divide(month - 3, by: 12)
+        let (era, yearOfEra) = divide(year + carry, by: 400)
+        let leapDays: Int64 = yearOfEra / 4 - yearOfEra / 100
+        let dayOfYear: Int64 = (marchMonth * 153 + 2) / 5 + day - 1
+        return era * 146_097 + yearOfEra * 365 + leapDays + dayOfYear - 719_468
     }
 
     /// Years are counted from March, so that the leap day comes last; a 400-year era has 146,097 days.

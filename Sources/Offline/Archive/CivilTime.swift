@@ -128,11 +128,10 @@ package enum CivilTime {
 
     /// The start of a day in UTC; nil if there is no such day.
     private static func midnight(of date: [Int32]) -> Int64? {
-        var parts = tm()
-        (parts.tm_year, parts.tm_mon, parts.tm_mday) = (date[0] - 1900, date[1] - 1, date[2])
-        let second = Int64(timegm(&parts))
-        // `timegm` normalizes an invalid day into the next month, so check that the date is unchanged.
-        return parts.tm_mon == date[1] - 1 && parts.tm_mday == date[2] ? second : nil
+        let (year, month, day) = (Int64(date[0]), Int64(date[1]), Int64(date[2]))
+        let days = UTCTime.daysSince1970(year: year, month: month, day: day)
+        let nextMonth = UTCTime.daysSince1970(year: year, month: month + 1, day: 1)
+        return (1...12).contains(month) && day >= 1 && days < nextMonth ? days * daySeconds : nil
     }
 
     /// Consumes numbers joined by `separator` from the start of `text`; nil unless their count is in `counts`.

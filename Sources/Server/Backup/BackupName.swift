@@ -4,7 +4,7 @@
 //   martlet-cdf818194e3a8c32-20260102T030405Z-1234-5f3a9c01b2d4e6f7.db    cluster, UTC time, revision, incarnation
 
 internal import Etcd
-internal import Glibc
+internal import Formatting
 
 struct BackupName: Equatable, Comparable {
     let clusterID: UInt64
@@ -71,17 +71,13 @@ extension BackupName {
     var millisecondsSince1970: Int64? {
         let digits = time.utf8.filter { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
         guard digits.count == 14 else { return nil }
-        func number(_ range: Range<Int>) -> Int32 {
-            digits[range].reduce(0) { $0 * 10 + Int32($1 - UInt8(ascii: "0")) }
+        func number(_ range: Range<Int>) -> Int64 {
+            digits[range].reduce(0) { $0 * 10 + Int64($1 - UInt8(ascii: "0")) }
         }
-        var parts = tm()
-        parts.tm_year = number(0..<4) - 1900
-        parts.tm_mon = number(4..<6) - 1
-        parts.tm_mday = number(6..<8)
-        parts.tm_hour = number(8..<10)
-        parts.tm_min = number(10..<12)
-        parts.tm_sec = number(12..<14)
-        let seconds = timegm(&parts)
-        return seconds < 0 ? nil : Int64(seconds) * 1000
+        let days = UTCTime.daysSince1970(
+            year: number(0..<4), month: number(4..<6), day: number(6..<8))
+        let minutes: Int64 = (days * 24 + number(8..<10)) * 60 + number(10..<12)
+        let seconds = minutes * 60 + number(12..<14)
+        return seconds < 0 ? nil : seconds * 1000
     }
 }
