@@ -8,7 +8,7 @@ internal import Server
 internal import Transport
 
 /// The fields of a StatusResponse that the commands use.
-struct DecodedStatusResponse: WireDecodable {
+struct DecodedStatusResponse: FieldMessage {
     var header = ResponseHeader.empty
     var version = ""
     var databaseBytes: Int64 = 0
@@ -21,21 +21,16 @@ struct DecodedStatusResponse: WireDecodable {
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 2: version = try reader.string(field)
-            case 3: databaseBytes = try reader.int64(field)
-            case 4: leader = try reader.uint64(field)
-            case 5: committed = try reader.uint64(field)
-            case 6: term = try reader.uint64(field)
-            case 7: applied = try reader.uint64(field)
-            case 8: errors.append(try reader.string(field))
-            case 9: bytesInUse = try reader.int64(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &header)
+        try fields.field(2, &version)
+        try fields.field(3, &databaseBytes)
+        try fields.field(4, &leader)
+        try fields.field(5, &committed)
+        try fields.field(6, &term)
+        try fields.field(7, &applied)
+        try fields.field(8, &errors)
+        try fields.field(9, &bytesInUse)
     }
 }
 

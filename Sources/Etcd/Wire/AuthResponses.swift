@@ -31,20 +31,16 @@ extension ProtoWriter {
 }
 
 /// The response to a `LoginRequest`: an AuthenticateResponse whose token lacks the secret part.
-package struct LoginResponse: WireDecodable, Hashable {
+package struct LoginResponse: FieldMessage, Hashable {
     package var header = ResponseHeader.empty
     /// The public part of the token, which is the log index of the login.
     package var index = ""
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 2: index = try reader.string(field)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(2, &index)
     }
 }

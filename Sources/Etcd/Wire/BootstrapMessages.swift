@@ -16,7 +16,7 @@ package struct BootstrapRequest: FieldMessage, Hashable {
 }
 
 /// The member list, and the requester's status in the cluster.
-package struct BootstrapResponse: WireMessage, Hashable {
+package struct BootstrapResponse: FieldMessage, Hashable {
     package var clusterID: UInt64 = 0
     package var responderID: UInt64 = 0
     package var members: [WireMember] = []
@@ -36,36 +36,22 @@ package struct BootstrapResponse: WireMessage, Hashable {
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1:
-                var header = self.header
-                try reader.message(field, into: &header)
-                (clusterID, responderID) = (header.clusterID, header.memberID)
-            case 2: try reader.messages(field, into: &members)
-            case 15: isRemoved = try reader.bool(field)
-            case 16: isBootstrapping = try reader.bool(field)
-            case 17: isUndecided = try reader.bool(field)
-            case 18: hasParticipated = try reader.bool(field)
-            case 19: mayBeStale = try reader.bool(field)
-            case 20: isMigrating = try reader.bool(field)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        // The header is optional here so that it is encoded even if it is empty.
+        var header = Optional(self.header)
+        try fields.field(1, &header)
+        if let header { (clusterID, responderID) = (header.clusterID, header.memberID) }
+        try fields.field(2, &members)
+        try fields.field(15, &isRemoved)
+        try fields.field(16, &isBootstrapping)
+        try fields.field(17, &isUndecided)
+        try fields.field(18, &hasParticipated)
+        try fields.field(19, &mayBeStale)
+        try fields.field(20, &isMigrating)
     }
 
     private var header: ResponseHeader {
         .with { ($0.clusterID, $0.memberID) = (clusterID, responderID) }
-    }
-
-    package func encode(into writer: inout ProtoWriter) {
-        writer.memberListResponse(header, members: members)
-        writer.bool(15, isRemoved)
-        writer.bool(16, isBootstrapping)
-        writer.bool(17, isUndecided)
-        writer.bool(18, hasParticipated)
-        writer.bool(19, mayBeStale)
-        writer.bool(20, isMigrating)
     }
 }

@@ -26,22 +26,18 @@ extension WireMember: FieldMessage {
     }
 }
 
-package struct MemberAddResponse: WireDecodable, Hashable {
+package struct MemberAddResponse: FieldMessage, Hashable {
     package var header = ResponseHeader.empty
     package var added = WireMember()
     package var members: [WireMember] = []
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 2: try reader.message(field, into: &added)
-            case 3: try reader.messages(field, into: &members)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(2, &added)
+        try fields.field(3, &members)
     }
 }
 

@@ -14,7 +14,7 @@ package struct AlarmType: OpenEnum {
 }
 
 /// Lists, raises or clears alarms (etcd rpc.proto, AlarmRequest).
-package struct AlarmRequest: WireMessage, Hashable {
+package struct AlarmRequest: FieldMessage, Hashable {
     /// Unknown values are preserved.
     package struct Action: OpenEnum {
         package let rawValue: Int32
@@ -32,21 +32,11 @@ package struct AlarmRequest: WireMessage, Hashable {
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: action = Action(rawValue: try reader.int32(field))
-            case 2: memberID = try reader.uint64(field)
-            case 3: alarm = AlarmType(rawValue: try reader.int32(field))
-            default: try reader.skip(field)
-            }
-        }
-    }
-
-    package func encode(into writer: inout ProtoWriter) {
-        writer.int32(1, action.rawValue)
-        writer.uint64(2, memberID)
-        writer.int32(3, alarm.rawValue)
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &action)
+        try fields.field(2, &memberID)
+        try fields.field(3, &alarm)
     }
 }
 
@@ -103,7 +93,7 @@ package struct MoveLeaderRequest: FieldMessage, Hashable {
 }
 
 /// Prepares the cluster for an older version (etcd rpc.proto, DowngradeRequest).
-package struct DowngradeRequest: WireMessage, Hashable {
+package struct DowngradeRequest: FieldMessage, Hashable {
     /// Unknown values are preserved.
     package struct Action: OpenEnum {
         package let rawValue: Int32
@@ -120,19 +110,10 @@ package struct DowngradeRequest: WireMessage, Hashable {
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: action = Action(rawValue: try reader.int32(field))
-            case 2: version = try reader.string(field)
-            default: try reader.skip(field)
-            }
-        }
-    }
-
-    package func encode(into writer: inout ProtoWriter) {
-        writer.int32(1, action.rawValue)
-        writer.string(2, version)
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &action)
+        try fields.field(2, &version)
     }
 }
 

@@ -3,52 +3,40 @@
 // Source: etcd rpc.proto and kv.proto.
 
 /// Any response, of which only the header is decoded.
-package struct ReceivedHeaderResponse: WireDecodable {
+package struct ReceivedHeaderResponse: FieldMessage {
     package var header = ResponseHeader.empty
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
     }
 }
 
-package struct ReceivedRangeResponse: WireDecodable {
+package struct ReceivedRangeResponse: FieldMessage {
     package var header = ResponseHeader.empty
     package var kvs: [WireKeyValue] = []
     package var count: Int64 = 0
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 2: try reader.messages(field, into: &kvs)
-            case 4: count = try reader.int64(field)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(2, &kvs)
+        try fields.field(4, &count)
     }
 }
 
-package struct ReceivedLeaseGrantResponse: WireDecodable {
+package struct ReceivedLeaseGrantResponse: FieldMessage {
     package var id: Int64 = 0
 
     package static var empty: Self { Self() }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 2: id = try reader.int64(field)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &id)
     }
 }
 

@@ -35,17 +35,13 @@ package struct ResponseHeader: Hashable, Sendable {
     package var fieldSize: Int { WireSize.lengthDelimited(1, bodySize) }
 }
 
-extension ResponseHeader: WireDecodable {
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: clusterID = try reader.uint64(field)
-            case 2: memberID = try reader.uint64(field)
-            case 3: revision = try reader.int64(field)
-            case 4: raftTerm = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
-        }
+extension ResponseHeader: FieldMessage {
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &clusterID)
+        try fields.field(2, &memberID)
+        try fields.field(3, &revision)
+        try fields.field(4, &raftTerm)
     }
 }
 

@@ -29,7 +29,7 @@ struct EtcdLogFile {
 }
 
 /// An entry of etcd's Raft log (raftpb.Entry).
-struct EtcdEntry: WireDecodable {
+struct EtcdEntry: FieldMessage {
     /// The entry type of a membership change.
     static let memberChange: Int32 = 1
 
@@ -40,16 +40,11 @@ struct EtcdEntry: WireDecodable {
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: type = try reader.int32(field)
-            case 2: term = try reader.uint64(field)
-            case 3: index = try reader.uint64(field)
-            case 4: data = try reader.bytes(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &type)
+        try fields.field(2, &term)
+        try fields.field(3, &index)
+        try fields.field(4, &data)
     }
 }
 
@@ -267,36 +262,26 @@ struct EtcdLog {
 }
 
 /// The member that wrote a WAL (etcdserverpb.Metadata).
-private struct EtcdLogOwner: WireDecodable {
+private struct EtcdLogOwner: FieldMessage {
     var memberID: UInt64 = 0
     var clusterID: UInt64 = 0
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: memberID = try reader.uint64(field)
-            case 2: clusterID = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &memberID)
+        try fields.field(2, &clusterID)
     }
 }
 
 /// A snapshot marker, from which replay can start (walpb.Snapshot).
-private struct EtcdLogSnapshot: WireDecodable {
+private struct EtcdLogSnapshot: FieldMessage {
     var index: UInt64 = 0
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: index = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &index)
     }
 }
 
@@ -327,19 +312,14 @@ struct EtcdLogRecord: WireDecodable {
 }
 
 /// raftpb.HardState, without the vote.
-struct EtcdHardState: WireDecodable {
+struct EtcdHardState: FieldMessage {
     var term: UInt64 = 0
     var commit: UInt64 = 0
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: term = try reader.uint64(field)
-            case 3: commit = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &term)
+        try fields.field(3, &commit)
     }
 }

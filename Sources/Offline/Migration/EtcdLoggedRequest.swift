@@ -25,20 +25,15 @@ struct EtcdLoggedRequest: WireDecodable {
     }
 
     /// etcdserverpb.RequestHeader: the requesting user and its auth revision.
-    private struct Header: WireDecodable {
+    private struct Header: FieldMessage {
         var user = ""
         var authRevision: UInt64 = 0
 
         static var empty: Self { Self() }
 
-        mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-            while let field = try reader.nextField() {
-                switch field.number {
-                case 2: user = try reader.string(field)
-                case 3: authRevision = try reader.uint64(field)
-                default: try reader.skip(field)
-                }
-            }
+        mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+            try fields.field(2, &user)
+            try fields.field(3, &authRevision)
         }
     }
 

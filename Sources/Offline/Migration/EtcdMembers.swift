@@ -115,7 +115,7 @@ package struct EtcdMembers: Equatable, Sendable {
 }
 
 /// A membership change in etcd's WAL (raftpb.ConfChange).
-struct EtcdMemberChange: WireDecodable {
+struct EtcdMemberChange: FieldMessage {
     static let addition: Int32 = 0
     static let removal: Int32 = 1
     static let update: Int32 = 2
@@ -127,15 +127,10 @@ struct EtcdMemberChange: WireDecodable {
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 2: kind = try reader.int32(field)
-            case 3: memberID = try reader.uint64(field)
-            case 4: context = try reader.bytes(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(2, &kind)
+        try fields.field(3, &memberID)
+        try fields.field(4, &context)
     }
 }
 

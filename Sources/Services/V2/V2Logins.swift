@@ -178,17 +178,12 @@ extension AuthenticateRequest {
     }
 }
 
-private struct DecodedAuthenticateResponse: WireDecodable {
+private struct DecodedAuthenticateResponse: FieldMessage {
     var token = ""
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 2: token = try reader.string(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(2, &token)
     }
 }
