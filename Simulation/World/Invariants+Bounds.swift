@@ -77,13 +77,13 @@ extension Invariants {
     /// Describes the limit that a store exceeds; nil if there is none.
     private func excess(_ store: OpenedStore) -> String? {
         let log = store.log
-        let waiting = log.lastTicket.rawValue - log.savedTicket.rawValue
-        if waiting == 0, log.queuedBytes != 0 {
-            return "\(log.queuedBytes) bytes queued for the log, but all are persisted"
+        let waiting = log.submitted.lastTicket.rawValue - log.submitted.savedTicket.rawValue
+        if waiting == 0, log.submitted.bytes != 0 {
+            return "\(log.submitted.bytes) bytes queued for the log, but all are persisted"
         }
         // A single log write may exceed the byte limit.
-        if waiting > 1, log.queuedBytes > log.options.queueBytesMax {
-            return "\(log.queuedBytes) bytes queued for the log"
+        if waiting > 1, log.submitted.bytes > log.options.queueBytesMax {
+            return "\(log.submitted.bytes) bytes queued for the log"
         }
         let (cached, cachedMax) = store.pages.withLock {
             ($0.buffers.cachedCount, $0.buffers.cachedMax)

@@ -8,7 +8,7 @@ struct LogQueue {
     private(set) var bytes: [UInt8] = []
     /// The offset of the first unwritten record.
     private(set) var start = LogFrameHeader.bytes
-    /// One mark per ticket, oldest first: where its records end, and how much it added to `LogStore.queuedBytes`.
+    /// One mark per ticket, oldest first: where its records end, and how much it added to `SubmittedWrites.bytes`.
     private(set) var marks: [Mark] = []
     private var marksDone = 0
     /// Prebuilt frame padding, because a debug build appends `repeatElement` one byte at a time.
@@ -25,6 +25,19 @@ struct LogQueue {
     mutating func append(_ header: LogRecordHeader, payload: UnsafeRawBufferPointer) {
         if bytes.isEmpty { bytes.append(contentsOf: repeatElement(0, count: LogFrameHeader.bytes)) }
         header.encode(payload: payload, to: &bytes)
+    }
+
+    mutating func append(_ hardState: LogHardState) {
+        let header = LogRecordHeader(
+            type: .hardState, index: hardState.commit, term: hardState.term,
+            length: LogHardState.payloadBytes)
+        withUnsafeBytes(of: hardState.vote.littleEndian) { append(header, payload: $0) }
+    }
+
+    mutating func append(intent: [UInt8]) {
+        let header = LogRecordHeader(
+            type: .checkpointIntent, index: 0, term: 0, length: intent.count)
+        intent.withUnsafeBytes { append(header, payload: $0) }
     }
 
     /// Assigns `ticket` to the records appended since the previous `close`.

@@ -23,23 +23,10 @@ extension LogStore {
         let charge = try admit(bytes, reserving: entries.isEmpty ? nil : reserve)
         for entry in entries {
             let size = entry.payload.count
-            precondition(entry.index == queuedLast + 1, "entry \(entry.index) after \(queuedLast)")
-            precondition(entry.term >= queuedLastTerm, "term \(entry.term) after \(queuedLastTerm)")
             precondition(size <= payloadBytesMax, "payload of \(size), at most \(payloadBytesMax)")
-            queuedLast = entry.index
-            queuedLastTerm = entry.term
-            let header = LogRecordHeader(
-                type: .entry, kind: entry.kind, index: entry.index, term: entry.term, length: size)
-            entry.payload.withUnsafeBytes { pending.append(header, payload: $0) }
+            submitted.append(entry)
         }
-        if let hardState {
-            precondition(
-                hardState.commit <= queuedLast, "commit \(hardState.commit) past \(queuedLast)")
-            let header = LogRecordHeader(
-                type: .hardState, index: hardState.commit, term: hardState.term,
-                length: LogHardState.payloadBytes)
-            withUnsafeBytes(of: hardState.vote.littleEndian) { pending.append(header, payload: $0) }
-        }
+        if let hardState { submitted.append(hardState) }
         return enqueue(charge: charge)
     }
 
@@ -52,15 +39,10 @@ extension LogStore {
         monitor.lock()
         defer { unlockAndSignal() }
         precondition(
-            index >= table.base && index < queuedLast,
-            "cut after \(index) in \(table.base)...\(queuedLast)")
+            index >= table.base && index < submitted.lastIndex,
+            "cut after \(index) in \(table.base)...\(submitted.lastIndex)")
         let charge = try admit(LogRecordHeader.bytes, reserving: nil)
-        let header = LogRecordHeader(type: .truncation, index: index, term: term, length: 0)
-        pending.append(header, payload: UnsafeRawBufferPointer(start: nil, count: 0))
-        queuedLast = index
-        queuedLastTerm = term
-        truncationFloor = min(truncationFloor, index)
-        queuedTruncations += 1
+        submitted.truncate(after: index, term: term, isReset: false)
         return enqueue(charge: charge)
     }
 
@@ -71,12 +53,7 @@ extension LogStore {
         monitor.lock()
         defer { unlockAndSignal() }
         let charge = try admit(LogRecordHeader.bytes, reserving: nil)
-        let header = LogRecordHeader(type: .reset, index: index, term: term, length: 0)
-        pending.append(header, payload: UnsafeRawBufferPointer(start: nil, count: 0))
-        queuedLast = index
-        queuedLastTerm = term
-        truncationFloor = 0
-        queuedTruncations += 1
+        submitted.truncate(after: index, term: term, isReset: true)
         return enqueue(charge: charge)
     }
 
@@ -91,12 +68,11 @@ extension LogStore {
         monitor.lock()
         defer { unlockAndSignal() }
         let charge = try admit(LogRecordHeader.bytes + size, reserving: 0)
-        let header = LogRecordHeader(type: .checkpointIntent, index: 0, term: 0, length: size)
-        payload.withUnsafeBytes { pending.append(header, payload: $0) }
+        submitted.append(intent: payload)
         return enqueue(charge: charge)
     }
 
-    /// Checks that `bytes` of records may be queued, and returns the amount to add to `queuedBytes`.
+    /// Checks that `bytes` of records may be queued, and returns the amount to add to `submitted.bytes`.
     ///
     /// Appends are refused for lack of space only after a preallocation or a write has found the disk full. The whole
     /// queue must then fit into either the rest of the active segment or a spare. Each append counts as a separate
@@ -108,22 +84,19 @@ extension LogStore {
     private func admit(_ bytes: Int, reserving reserve: Int?) throws(StorageError) -> Int {
         if let failure { throw failure }
         let charge = Self.frameBytes(bytes)
-        guard queuedBytes == 0 || queuedBytes + charge <= options.queueBytesMax else {
+        guard submitted.bytes == 0 || submitted.bytes + charge <= options.queueBytesMax else {
             throw .queueFull(what: "the log queue")
         }
         guard let reserve, prepareFull || writeFull else { return charge }
-        let need = queuedBytes + charge + reserve
+        let need = submitted.bytes + charge + reserve
         let fits = need <= currentCapacity || (!spares.isEmpty && need <= freshCapacity)
         guard fits else { throw .disk(.full(path: directory)) }
         return charge
     }
 
     private func enqueue(charge: Int) -> LogTicket {
-        lastTicket = LogTicket(lastTicket.rawValue + 1)
-        queuedBytes += charge
-        pending.close(ticket: lastTicket, charge: charge)
         isRetryDue = true
-        return lastTicket
+        return submitted.issueTicket(charge: charge)
     }
 
     /// Unlocks `monitor` before waking the writer, so that the writer does not immediately block on the lock.

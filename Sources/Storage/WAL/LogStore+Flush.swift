@@ -41,24 +41,18 @@ extension LogStore {
     /// - Throws: as `flush`.
     public func seal() throws(StorageError) {
         while try flush() != nil {}
-        _ = try append([], hardState: lastHardState())
+        _ = try append([], hardState: withLock { savedHardState })
         _ = try flush()
     }
 
-    private func lastHardState() -> LogHardState {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return savedHardState
-    }
-
-    /// Swaps `pending` and `outgoing` if `outgoing` is fully written; returns the newest saved ticket.
+    /// Refills `outgoing` if it is fully written; returns the newest saved ticket.
     private func takeQueued() throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw failure }
         isRetryDue = false
-        if outgoing.isEmpty { swap(&outgoing, &pending) }
-        return savedTicket
+        submitted.refill(&outgoing)
+        return submitted.savedTicket
     }
 
     private func writeFrame() throws(StorageError) {
@@ -84,10 +78,7 @@ extension LogStore {
             let body = UnsafeRawBufferPointer(rebasing: frame[LogFrameHeader.bytes...])
             publish(body, sequence: segment.sequence, offset: recordsOffset)
         }
-        for mark in outgoing.advance(to: end) {
-            savedTicket = mark.ticket
-            queuedBytes -= mark.charge
-        }
+        for mark in outgoing.advance(to: end) { submitted.finish(mark) }
     }
 
     /// The number of zeros that pad a frame to the end of its last file system block.
@@ -160,18 +151,13 @@ extension LogStore {
                 savedIntent = Array(payload)
             case .truncation:
                 table.truncate(after: record.index)
-                finishTruncation()
+                submitted.finishTruncation()
             case .reset:
                 table.reset(to: record.index, term: record.term)
-                finishTruncation()
+                submitted.finishTruncation()
             }
             offset += record.recordBytes
         }
-    }
-
-    private func finishTruncation() {
-        queuedTruncations -= 1
-        if queuedTruncations == 0 { truncationFloor = .max }
     }
 
     /// Starts the next segment, whose first frame repeats the hard state and the checkpoint intent.
@@ -209,7 +195,9 @@ extension LogStore {
     static func headFrame(
         of segment: LogSegment, salt: UInt64, hardState: LogHardState, intent: [UInt8]?
     ) -> [UInt8] {
-        var head = LogQueue.head(hardState: hardState, intent: intent)
+        var head = LogQueue()
+        head.append(hardState)
+        if let intent { head.append(intent: intent) }
         head.withFrame(end: head.bytes.count) { seal($0, in: segment, salt: salt) }
         return head.bytes
     }
@@ -255,23 +243,6 @@ extension LogStore {
         } catch {
             throw latch(error)
         }
-    }
-}
-
-extension LogQueue {
-    /// A queue that holds the records of a segment's first frame.
-    static func head(hardState: LogHardState, intent: [UInt8]?) -> LogQueue {
-        var queue = LogQueue()
-        let state = LogRecordHeader(
-            type: .hardState, index: hardState.commit, term: hardState.term,
-            length: LogHardState.payloadBytes)
-        withUnsafeBytes(of: hardState.vote.littleEndian) { queue.append(state, payload: $0) }
-        if let intent {
-            let header = LogRecordHeader(
-                type: .checkpointIntent, index: 0, term: 0, length: intent.count)
-            intent.withUnsafeBytes { queue.append(header, payload: $0) }
-        }
-        return queue
     }
 }
 

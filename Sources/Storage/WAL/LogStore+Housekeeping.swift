@@ -11,7 +11,8 @@ extension LogStore {
     public func release(through index: UInt64) {
         monitor.lock()
         defer { monitor.unlock() }
-        precondition(index <= queuedLast, "release through \(index) of \(queuedLast)")
+        precondition(
+            index <= submitted.lastIndex, "release through \(index) of \(submitted.lastIndex)")
         var count = 0
         while count + 1 < segments.count && segments[count + 1].baseIndex <= index
             && segments[count + 1].baseIndex <= table.last

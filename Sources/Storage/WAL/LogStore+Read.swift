@@ -41,7 +41,7 @@ extension LogStore {
     }
 
     /// The last durable entry that no queued truncation or reset discards; `monitor` is held.
-    private var readableLast: UInt64 { min(table.last, truncationFloor) }
+    private var readableLast: UInt64 { min(table.last, submitted.truncationFloor) }
 
     private func isReadable(_ index: UInt64) -> Bool {
         monitor.lock()

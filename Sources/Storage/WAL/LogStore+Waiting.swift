@@ -6,7 +6,7 @@ extension LogStore {
     package func waitForWork() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        while queuedBytes == 0 && failure == nil {
+        while submitted.bytes == 0 && failure == nil {
             if isStopping { return false }
             workArrived.wait(monitor)
         }

@@ -29,20 +29,10 @@ public final class LogStore: @unchecked Sendable {
     /// Held across the disk I/O that preallocates or reclaims segments; acquired before `monitor`.
     let housekeeping = Monitor()
 
-    // The submitted state, which may not be durable yet.
-    var pending = LogQueue()
-    var queuedLast: UInt64
-    var queuedLastTerm: UInt64
-    var lastTicket = LogTicket(0)
-    /// The frame bytes of all appends that are not durable yet; at most `queueBytesMax` plus one append.
-    var queuedBytes = 0
-    /// The number of queued truncations and resets, and the lowest index that they keep; see `readableLast`.
-    var queuedTruncations = 0
-    var truncationFloor = UInt64.max
+    var submitted: SubmittedWrites
 
     // The durable state.
     var table: LogTable
-    var savedTicket = LogTicket(0)
     var savedHardState: LogHardState
     var savedIntent: [UInt8]?
     /// Segments in use, oldest first, without gaps; the last one is being written.
@@ -77,8 +67,7 @@ public final class LogStore: @unchecked Sendable {
         self.options = options
         self.salt = salt
         table = found.table
-        queuedLast = found.table.last
-        queuedLastTerm = found.table.lastTerm
+        submitted = SubmittedWrites(lastIndex: found.table.last, lastTerm: found.table.lastTerm)
         savedHardState = found.hardState
         savedIntent = found.intent
         segments = found.segments
@@ -86,26 +75,22 @@ public final class LogStore: @unchecked Sendable {
         retired = found.retired
     }
 
-    /// The first entry that can be read; one past `lastIndex` if there is none.
-    public var firstIndex: UInt64 {
+    /// Runs `body` with `monitor` held.
+    @inline(__always)
+    func withLock<Value>(_ body: () -> Value) -> Value {
         monitor.lock()
         defer { monitor.unlock() }
-        return table.base + 1
+        return body()
     }
+
+    /// The first entry that can be read; one past `lastIndex` if there is none.
+    public var firstIndex: UInt64 { withLock { table.base + 1 } }
 
     /// The index of the last submitted entry, durable or not.
-    public var lastIndex: UInt64 {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return queuedLast
-    }
+    public var lastIndex: UInt64 { withLock { submitted.lastIndex } }
 
     /// The newest ticket whose records are durable.
-    public var savedThrough: LogTicket {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return savedTicket
-    }
+    public var savedThrough: LogTicket { withLock { submitted.savedTicket } }
 
     /// The remaining preallocated space, and whether the disk is full.
     ///
@@ -115,7 +100,7 @@ public final class LogStore: @unchecked Sendable {
         defer { monitor.unlock() }
         let spare = spares.isEmpty ? 0 : freshCapacity
         return LogSpace(
-            preparedBytes: writeFull ? 0 : max(0, currentCapacity + spare - queuedBytes),
+            preparedBytes: writeFull ? 0 : max(0, currentCapacity + spare - submitted.bytes),
             isFull: prepareFull || writeFull, hasReleasedSpare: hasReleasedSpare)
     }
 
