@@ -51,7 +51,7 @@ extension MemberProcess {
     private static let syncMicrosecondsMax: UInt64 = .seconds(30)
 
     /// The paths of the log segments, oldest first; the last one is being written.
-    var segmentPaths: [String] { store.log.segments.map(\.file.path) }
+    var segmentPaths: [String] { store.log.segments.inUse.map(\.file.path) }
 
     /// Writes the queued log data immediately, so that a pending power loss can tear it.
     func flushBeforePowerLoss() { _ = write() }

@@ -62,7 +62,7 @@ extension World {
     /// Records when a member may first refuse requests for lack of space; called after each of its turns.
     func noteShortage(of process: MemberProcess) {
         // The simulation is single-threaded, so no lock is needed.
-        let isLogFull = process.store.log.prepareFull || process.store.log.writeFull
+        let isLogFull = process.store.log.segments.isFull
         if isLogFull || process.node.disk.faults.capacityBytes < 1 << 40 {
             shortage.ofSpace = shortage.ofSpace ?? now.microseconds
         }

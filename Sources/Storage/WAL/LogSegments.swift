@@ -23,3 +23,89 @@ struct LogSegment {
         return UInt64(digits, radix: 16)
     }
 }
+
+/// The segments of a log, and whether the disk has space for them; guarded by `LogStore.monitor`.
+///
+/// Invariants:
+/// - Sequence numbers ascend without gaps through `retired`, `inUse` and `spares`.
+/// - The active segment, the last of `inUse`, is the only one that grows, and is never retired.
+/// - A spare is listed only while its file is durable, and comes into use only once its first frame is durable.
+struct LogSegments {
+    /// Released segments whose files have not been reclaimed yet.
+    private(set) var retired: [LogSegment]
+    private(set) var inUse: [LogSegment]
+    /// Preallocated segments.
+    private(set) var spares: [LogSegment]
+    /// Whether the last preallocation (`prepareFull`) or frame write (`writeFull`) found the disk full.
+    private var prepareFull = false
+    private(set) var writeFull = false
+    /// Whether a spare was deleted to free space for writes to the active segment, and none was added since.
+    private(set) var hasReleasedSpare = false
+
+    init(_ found: RecoveredState) {
+        (retired, inUse, spares) = (found.retired, found.segments, found.spares)
+    }
+
+    var active: LogSegment? { inUse.last }
+    /// The bytes left in the active segment.
+    var activeCapacity: Int { active.map { max(0, $0.size - $0.end) } ?? 0 }
+    /// The sequence number for the next spare.
+    var nextSequence: UInt64 { (spares.last?.sequence ?? active?.sequence ?? 0) + 1 }
+    var isFull: Bool { prepareFull || writeFull }
+
+    mutating func recordPrepareFull() { prepareFull = true }
+    mutating func recordWriteFull() { writeFull = true }
+
+    /// Whether a spare must be preallocated; if one exists, an earlier preallocation failure no longer counts.
+    mutating func wantsSpare() -> Bool {
+        if !spares.isEmpty { prepareFull = false }
+        return spares.isEmpty
+    }
+
+    mutating func addSpare(_ spare: LogSegment) {
+        spares.append(spare)
+        (hasReleasedSpare, prepareFull) = (false, false)
+    }
+
+    /// Drops the newest spare and returns its sequence number; this closes the file so that deleting it frees space.
+    ///
+    /// Returns nil unless the last write found the disk full and there are more than `count` spares.
+    mutating func releaseLastSpare(keeping count: Int) -> UInt64? {
+        guard writeFull, spares.count > count else { return nil }
+        (hasReleasedSpare, prepareFull) = (true, true)
+        return spares.removeLast().sequence
+    }
+
+    /// Makes the first spare the active segment; `segment` is that spare with its base index and end set.
+    mutating func activate(_ segment: LogSegment) {
+        writeFull = false
+        spares.removeFirst()
+        inUse.append(segment)
+    }
+
+    /// Records a durable frame of `bytes` in the active segment.
+    mutating func extendActive(by bytes: Int) {
+        inUse[inUse.count - 1].end += bytes
+        writeFull = false
+    }
+
+    /// Excludes all segments with entries up to `index` from recycling, because it is unknown which one is corrupt.
+    mutating func markCorrupt(through index: UInt64) {
+        for position in inUse.indices where inUse[position].baseIndex < index {
+            inUse[position].isCorrupt = true
+        }
+    }
+
+    /// Retires the segments that hold only entries up to `index`; returns false if there are none.
+    mutating func retire(through index: UInt64) -> Bool {
+        var count = 0
+        while count + 1 < inUse.count && inUse[count + 1].baseIndex <= index { count += 1 }
+        guard count > 0 else { return false }
+        retired.append(contentsOf: inUse[..<count])
+        inUse.removeFirst(count)
+        return true
+    }
+
+    /// Records that the file of the oldest retired segment was recycled or deleted.
+    mutating func finishReclaim() { retired.removeFirst() }
+}

@@ -87,9 +87,10 @@ extension LogStore {
         guard submitted.bytes == 0 || submitted.bytes + charge <= options.queueBytesMax else {
             throw .queueFull(what: "the log queue")
         }
-        guard let reserve, prepareFull || writeFull else { return charge }
+        guard let reserve, segments.isFull else { return charge }
         let need = submitted.bytes + charge + reserve
-        let fits = need <= currentCapacity || (!spares.isEmpty && need <= freshCapacity)
+        let fits =
+            need <= segments.activeCapacity || (!segments.spares.isEmpty && need <= freshCapacity)
         guard fits else { throw .disk(.full(path: directory)) }
         return charge
     }

@@ -72,8 +72,7 @@ extension LogStore {
         let recordsOffset = segment.end + LogFrameHeader.bytes
         monitor.lock()
         defer { monitor.unlock() }
-        segments[segments.count - 1].end += Self.frameBytes(written - LogFrameHeader.bytes)
-        writeFull = false
+        segments.extendActive(by: Self.frameBytes(written - LogFrameHeader.bytes))
         outgoing.withFrame(end: end) { frame in
             let body = UnsafeRawBufferPointer(rebasing: frame[LogFrameHeader.bytes...])
             publish(body, sequence: segment.sequence, offset: recordsOffset)
@@ -91,7 +90,7 @@ extension LogStore {
 
     /// Chooses the extent and segment of the next frame, rolling over if the active segment is full.
     private func planFrame() throws(StorageError) -> (end: Int, segment: LogSegment) {
-        if let segment = current(),
+        if let segment = withLock({ segments.active }),
             let end = outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false)
         {
             return (end, segment)
@@ -106,14 +105,8 @@ extension LogStore {
 
     /// Whether the next frame fits into the active segment without a rollover.
     private var fitsCurrent: Bool {
-        guard let segment = current() else { return false }
+        guard let segment = withLock({ segments.active }) else { return false }
         return outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false) != nil
-    }
-
-    private func current() -> LogSegment? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return segments.last
     }
 
     /// Fills in the records' CRCs and the frame header.
@@ -164,7 +157,7 @@ extension LogStore {
     private func rollOver() throws(StorageError) -> LogSegment {
         var segment = try takeSpare()
         monitor.lock()
-        let previousEnd = segments.last?.end ?? 0
+        let previousEnd = segments.active?.end ?? 0
         let header = LogSegmentHeader(
             sequence: segment.sequence, salt: salt, baseIndex: table.last,
             baseTerm: table.lastTerm, previousEnd: UInt64(previousEnd),
@@ -183,9 +176,7 @@ extension LogStore {
         segment.end += Self.frameBytes(head.count - LogFrameHeader.bytes)
         monitor.lock()
         defer { monitor.unlock() }
-        writeFull = false
-        spares.removeFirst()
-        segments.append(segment)
+        segments.activate(segment)
         requestHousekeeping()
         return segment
     }
@@ -206,18 +197,12 @@ extension LogStore {
     ///
     /// The segment stays in `spares` until the rollover succeeds, so that a full disk leaves the state unchanged.
     private func takeSpare() throws(StorageError) -> LogSegment {
-        if let spare = firstSpare() { return spare }
+        if let spare = withLock({ segments.spares.first }) { return spare }
         housekeeping.lock()
         defer { housekeeping.unlock() }
         // The housekeeper may have finished a spare while this thread waited for the lock.
-        if let spare = firstSpare() { return spare }
+        if let spare = withLock({ segments.spares.first }) { return spare }
         return try prepareSpare()
-    }
-
-    private func firstSpare() -> LogSegment? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return spares.first
     }
 
     /// Runs a write; a disk-full error is retryable, because the next frame overwrites any partial data.
@@ -226,9 +211,7 @@ extension LogStore {
             try body()
         } catch {
             guard case .full = error else { throw latch(error) }
-            monitor.lock()
-            defer { monitor.unlock() }
-            writeFull = true
+            withLock { segments.recordWriteFull() }
             throw .disk(error)
         }
     }

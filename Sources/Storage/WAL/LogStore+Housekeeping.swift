@@ -13,16 +13,8 @@ extension LogStore {
         defer { monitor.unlock() }
         precondition(
             index <= submitted.lastIndex, "release through \(index) of \(submitted.lastIndex)")
-        var count = 0
-        while count + 1 < segments.count && segments[count + 1].baseIndex <= index
-            && segments[count + 1].baseIndex <= table.last
-        {
-            count += 1
-        }
-        guard count > 0 else { return }
-        retired.append(contentsOf: segments[..<count])
-        segments.removeFirst(count)
-        table.drop(through: segments[0].baseIndex)
+        guard segments.retire(through: min(index, table.last)) else { return }
+        table.drop(through: segments.inUse[0].baseIndex)
         requestHousekeeping()
     }
 
@@ -31,20 +23,9 @@ extension LogStore {
     /// Unlike `release`, this also drops those entries from a segment that is kept for its later entries.
     /// - Precondition: `index` is at most `lastIndex`, and a checkpoint covers these entries.
     public func forget(through index: UInt64) {
-        markCorrupt(through: index)
+        withLock { segments.markCorrupt(through: index) }
         release(through: index)
-        monitor.lock()
-        defer { monitor.unlock() }
-        table.drop(through: min(index, table.last))
-    }
-
-    /// Excludes all segments with entries up to `index` from recycling, because it is unknown which one is corrupt.
-    private func markCorrupt(through index: UInt64) {
-        monitor.lock()
-        defer { monitor.unlock() }
-        for position in segments.indices where segments[position].baseIndex < index {
-            segments[position].isCorrupt = true
-        }
+        withLock { table.drop(through: min(index, table.last)) }
     }
 
     /// The highest index that can be released while keeping `keepingBytes` of log up to `index` for lagging members.
@@ -89,14 +70,14 @@ extension LogStore {
     /// The byte position in the log at which each segment starts, followed by the end position; `monitor` is held.
     private func segmentStarts() -> [Int] {
         var starts = [0]
-        for segment in segments { starts.append(starts[starts.count - 1] + segment.end) }
+        for segment in segments.inUse { starts.append(starts[starts.count - 1] + segment.end) }
         return starts
     }
 
     /// The byte position of an entry in the log, or the end position if it is past the last entry; `monitor` is held.
     private func position(of index: UInt64, _ starts: [Int]) -> Int {
         guard let location = table.location(of: index) else { return starts[starts.count - 1] }
-        return starts[Int(location.sequence - segments[0].sequence)] + location.offset
+        return starts[Int(location.sequence - segments.inUse[0].sequence)] + location.offset
     }
 
     /// Reclaims released segments and preallocates the next segment.
@@ -110,7 +91,7 @@ extension LogStore {
         defer { housekeeping.unlock() }
         while let segment = try nextRetired() { try reclaim(segment) }
         try recordLastSegment()
-        guard wantsSpare() else { return }
+        guard withLock({ segments.wantsSpare() }) else { return }
         _ = try prepareSpare(leaving: options.freeBytesKept)
     }
 
@@ -141,15 +122,7 @@ extension LogStore {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw failure }
-        return retired.first
-    }
-
-    private func wantsSpare() -> Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        // An existing spare makes an earlier preallocation failure irrelevant.
-        if !spares.isEmpty { prepareFull = false }
-        return spares.isEmpty
+        return segments.retired.first
     }
 
     /// Recycles a released segment as a spare, or deletes it if it is corrupt or surplus; `housekeeping` is held.
@@ -166,9 +139,7 @@ extension LogStore {
                 try disk.syncDirectory(directory)
             }
         }
-        monitor.lock()
-        defer { monitor.unlock() }
-        retired.removeFirst()
+        withLock { segments.finishReclaim() }
     }
 
     /// Zero-fills a temporary file and renames it to the next segment's name; `housekeeping` is held.
@@ -197,7 +168,8 @@ extension LogStore {
     func releaseSpare(needsSpare: Bool) throws(StorageError) -> Bool {
         housekeeping.lock()
         defer { housekeeping.unlock() }
-        guard let sequence = takeLastSpare(keeping: needsSpare ? 1 : 0) else { return false }
+        let sequence = withLock { segments.releaseLastSpare(keeping: needsSpare ? 1 : 0) }
+        guard let sequence else { return false }
         try latchingFailure { () throws(DiskError) in
             try disk.remove(path(sequence))
             try disk.syncDirectory(directory)
@@ -205,20 +177,9 @@ extension LogStore {
         return true
     }
 
-    /// Drops the newest spare and returns its sequence number; this closes the file so that deleting it frees space.
-    private func takeLastSpare(keeping count: Int) -> UInt64? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        guard writeFull, spares.count > count else { return nil }
-        (hasReleasedSpare, prepareFull) = (true, true)
-        return spares.removeLast().sequence
-    }
-
     /// Records that housekeeping ran out of disk space or file descriptors, so that the owner calls `retry`.
     private func recordPrepareFailure(_ error: DiskError) -> StorageError {
-        monitor.lock()
-        defer { monitor.unlock() }
-        prepareFull = true
+        withLock { segments.recordPrepareFull() }
         return .disk(error)
     }
 
@@ -241,8 +202,7 @@ extension LogStore {
         let spare = LogSegment(sequence: sequence, file: file, size: options.segmentBytes)
         monitor.lock()
         defer { monitor.unlock() }
-        spares.append(spare)
-        (hasReleasedSpare, prepareFull) = (false, false)
+        segments.addSpare(spare)
         isRetryDue = true
         workArrived.signal()
         return spare
@@ -273,10 +233,7 @@ extension LogStore {
     }
 
     private func nextSequence() -> (sequence: UInt64, hasSpace: Bool) {
-        monitor.lock()
-        defer { monitor.unlock() }
-        let last = spares.last?.sequence ?? segments.last?.sequence ?? 0
-        return (last + 1, spares.count < LogLimits.sparesMax)
+        withLock { (segments.nextSequence, segments.spares.count < LogLimits.sparesMax) }
     }
 
     /// Runs disk calls and fails the log permanently on any error except a lack of file descriptors; such a call had no

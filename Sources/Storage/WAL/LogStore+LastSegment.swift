@@ -26,9 +26,7 @@ extension LogStore {
 
     /// Creates or renames the marker file to match the active segment; `housekeeping` is held.
     func recordLastSegment() throws(StorageError) {
-        monitor.lock()
-        let sequence = segments.last?.sequence ?? 0
-        monitor.unlock()
+        let sequence = withLock { segments.active?.sequence ?? 0 }
         // The first segment needs no marker: its loss is detected by other checks.
         guard options.recordsLastSegment, sequence > 1 else { return }
         let name = Self.lastSegmentPrefix + String(sequence, radix: 16)

@@ -64,8 +64,8 @@ extension LogStore {
             guard let location = table.location(of: index) else { break }
             locations.append(location)
         }
-        let skipped = Int(locations[0].sequence - segments[0].sequence)
-        return (locations, segments[skipped...].map(\.file))
+        let skipped = Int(locations[0].sequence - segments.inUse[0].sequence)
+        return (locations, segments.inUse[skipped...].map(\.file))
     }
 }
 

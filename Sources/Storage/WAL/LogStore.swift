@@ -35,20 +35,10 @@ public final class LogStore: @unchecked Sendable {
     var table: LogTable
     var savedHardState: LogHardState
     var savedIntent: [UInt8]?
-    /// Segments in use, oldest first, without gaps; the last one is being written.
-    var segments: [LogSegment]
-    /// Preallocated segments, in order; their sequence numbers continue those of `segments`.
-    var spares: [LogSegment]
-    /// Released segments, oldest first, whose files have not been reclaimed yet.
-    var retired: [LogSegment] = []
+    var segments: LogSegments
 
     // Error state.
     var failure: StorageError?
-    /// Whether the last preallocation (`prepareFull`) or frame write (`writeFull`) found the disk full.
-    var prepareFull = false
-    var writeFull = false
-    /// Whether a spare was deleted to free space for writes to the active segment; see `releaseSpare`.
-    var hasReleasedSpare = false
     var isStopping = false
     /// Whether an append, a new spare or a `retry` call has occurred since the last flush began.
     var isRetryDue = false
@@ -70,9 +60,7 @@ public final class LogStore: @unchecked Sendable {
         submitted = SubmittedWrites(lastIndex: found.table.last, lastTerm: found.table.lastTerm)
         savedHardState = found.hardState
         savedIntent = found.intent
-        segments = found.segments
-        spares = found.spares
-        retired = found.retired
+        segments = LogSegments(found)
     }
 
     /// Runs `body` with `monitor` held.
@@ -98,10 +86,11 @@ public final class LogStore: @unchecked Sendable {
     public var space: LogSpace {
         monitor.lock()
         defer { monitor.unlock() }
-        let spare = spares.isEmpty ? 0 : freshCapacity
+        let spare = segments.spares.isEmpty ? 0 : freshCapacity
+        let prepared = max(0, segments.activeCapacity + spare - submitted.bytes)
         return LogSpace(
-            preparedBytes: writeFull ? 0 : max(0, currentCapacity + spare - submitted.bytes),
-            isFull: prepareFull || writeFull, hasReleasedSpare: hasReleasedSpare)
+            preparedBytes: segments.writeFull ? 0 : prepared, isFull: segments.isFull,
+            hasReleasedSpare: segments.hasReleasedSpare)
     }
 
     /// The largest payload one entry or intent may have.
@@ -115,12 +104,6 @@ public final class LogStore: @unchecked Sendable {
         let digits = String(sequence, radix: 16)
         return directory + "/" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
             + LogSegment.suffix
-    }
-
-    /// The bytes left in the active segment; `monitor` is held.
-    var currentCapacity: Int {
-        guard let current = segments.last else { return 0 }
-        return max(0, current.size - current.end)
     }
 
     /// The bytes left in a new segment after its header and first frame; `monitor` is held.
