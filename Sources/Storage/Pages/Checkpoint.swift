@@ -159,11 +159,7 @@ public final class Checkpoint {
             var entries: [(index: UInt64, hash: UInt64)] = []
             while position < end, pages[position] == first + UInt32(entries.count) {
                 let slot = store.table[pages[position]]
-                entries.append(
-                    (
-                        slot.pointee.baseIndex.load(ordering: .acquiring),
-                        slot.pointee.baseHash.load(ordering: .acquiring)
-                    ))
+                entries.append((slot.pointee.base.index, slot.pointee.base.hash))
                 position += 1
             }
             try store.files.side.write(entries, from: first)

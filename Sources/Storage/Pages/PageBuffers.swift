@@ -69,9 +69,8 @@ struct PageBuffers: ~Copyable {
 
     /// Appends the database file's image of a page to its version chain, as the oldest version.
     mutating func linkBaseImage(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
-        frame.header.pointee.index.store(
-            slot.pointee.baseIndex.load(ordering: .relaxed), ordering: .relaxed)
-        frame.header.pointee.hash = slot.pointee.baseHash.load(ordering: .relaxed)
+        frame.header.pointee.index.store(slot.pointee.base.index, ordering: .relaxed)
+        frame.header.pointee.hash = slot.pointee.base.hash
         versionCount += 1
         guard var tail = slot.pointee.newest else {
             return slot.pointee.head.store(frame.raw, ordering: .releasing)
@@ -201,8 +200,8 @@ struct PageBuffers: ~Copyable {
     mutating func install(
         _ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>, expecting index: UInt64
     ) -> Frame? {
-        guard slot.pointee.baseIndex.load(ordering: .relaxed) == index,
-            slot.pointee.clean.load(ordering: .relaxed) == nil, !slot.pointee.isSuspect
+        guard slot.pointee.base.index == index,
+            slot.pointee.clean.load(ordering: .relaxed) == nil, !slot.pointee.base.isSuspect
         else {
             pool.recycle(frame)
             return nil

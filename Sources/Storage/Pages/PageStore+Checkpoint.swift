@@ -96,9 +96,7 @@ extension PageStore {
                 frame.header.pointee.isInBase = false
                 older = frame.older
             }
-            slot.pointee.baseHash.store(version.header.pointee.hash, ordering: .relaxed)
-            slot.pointee.baseIndex.store(version.index, ordering: .releasing)
-            slot.pointee.isSuspect = false
+            slot.pointee.base.replace(index: version.index, hash: version.header.pointee.hash)
             return version
         }
     }
@@ -107,15 +105,14 @@ extension PageStore {
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // Pins below `baseIndex` are ignored: their version is already in the chain, or their state lacks the page (and
+        // Pins below `base.index` are ignored: their version is already in the chain, or their state lacks the page (and
         // after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to be
         // retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
         // database when readers were admitted.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
-            let first = max(
-                slot.pointee.baseIndex.load(ordering: .relaxed), shared.collectedIndex)
+            let first = max(slot.pointee.base.index, shared.collectedIndex)
             guard let reader = readers.pins(below: target).first(where: { $0 >= first }),
-                page <= shared.file.base.pageCount, !slot.pointee.isSuspect,
+                page <= shared.file.base.pageCount, !slot.pointee.base.isSuspect,
                 slot.pointee.version(at: reader) == nil
             else { return nil }
             return (shared.buffers.take(page: page, index: 0), reader)
@@ -153,8 +150,7 @@ extension PageStore {
             if target.pageCount < from.pageCount {
                 for page in (target.pageCount + 1)...from.pageCount {
                     shared.residual.add(page, table[page])
-                    table[page].pointee.baseIndex.store(target.index, ordering: .releasing)
-                    table[page].pointee.baseHash.store(0, ordering: .relaxed)
+                    table[page].pointee.base.truncate(at: target.index)
                 }
             }
             // The checkpoint's own pin no longer counts.

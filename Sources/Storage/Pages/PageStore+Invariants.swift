@@ -76,10 +76,10 @@ extension PageStore {
         ) -> String? {
             guard page <= batches.committed.pageCount else { return nil }
             guard let version = slot.pointee.version(at: batches.committed.index) else {
-                return recovery == nil && slot.pointee.isSuspect
+                return recovery == nil && slot.pointee.base.isSuspect
                     ? "page \(page) may be torn, and is not in memory" : nil
             }
-            // `baseIndex` is no use here, as a failed checkpoint advances it too. A running checkpoint clears
+            // `base.index` is no use here, as a failed checkpoint advances it too. A running checkpoint clears
             // `isDirty`.
             guard !version.header.pointee.isInBase, !slot.pointee.isDirty, !shared.file.isTaken
             else { return nil }

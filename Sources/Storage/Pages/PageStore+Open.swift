@@ -105,8 +105,7 @@ extension PageStore {
         var sum: UInt64 = 0
         try files.side.load(pageCount: pageCount) { page, index, hash in
             sum ^= hash
-            table[page].pointee.baseIndex.store(index, ordering: .relaxed)
-            table[page].pointee.baseHash.store(hash, ordering: .relaxed)
+            table[page].pointee.base.replace(index: index, hash: hash)
         }
         guard let recovery else {
             guard sum == base.databaseHash else {
@@ -128,10 +127,10 @@ extension PageStore {
     /// Besides the pages it was to write, these include the pages it was to truncate: an earlier interrupted checkpoint
     /// may have written them, and redo reads them until it reaches the truncating entry.
     private func markSuspect(_ intent: CheckpointIntent) {
-        for (page, _) in intent.pages { table[page].pointee.isSuspect = true }
+        for (page, _) in intent.pages { table[page].pointee.base.setSuspect(true) }
         guard intent.state.pageCount < batches.committed.pageCount else { return }
         for page in (intent.state.pageCount + 1)...batches.committed.pageCount {
-            table[page].pointee.isSuspect = true
+            table[page].pointee.base.setSuspect(true)
         }
     }
 

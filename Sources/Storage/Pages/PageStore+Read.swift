@@ -107,15 +107,8 @@ extension PageStore {
     }
 
     /// The expected index and hash of a page in the file, read under the lock so that they are consistent.
-    func baseImage(
-        _ slot: UnsafeMutablePointer<PageSlot>
-    ) -> (index: UInt64, hash: UInt64, isSuspect: Bool) {
-        withLock { _ in
-            (
-                slot.pointee.baseIndex.load(ordering: .relaxed),
-                slot.pointee.baseHash.load(ordering: .relaxed), slot.pointee.isSuspect
-            )
-        }
+    func baseImage(_ slot: UnsafeMutablePointer<PageSlot>) -> BaseImage.Fields {
+        withLock { _ in slot.pointee.base.fields }
     }
 
     private func readFile(
@@ -159,8 +152,7 @@ extension PageStore {
     /// Verifies a page read from the file; returns false if a checkpoint replaced it meanwhile, and throws if it is
     /// corrupt.
     private func verify(
-        _ page: UInt32, _ bytes: UnsafeRawPointer,
-        is image: (index: UInt64, hash: UInt64, isSuspect: Bool),
+        _ page: UInt32, _ bytes: UnsafeRawPointer, is image: BaseImage.Fields,
         _ slot: UnsafeMutablePointer<PageSlot>
     ) throws(StorageError) -> Bool {
         #if SIMULATION

@@ -33,7 +33,7 @@ extension PageStore {
     /// A consistent view of the file's state and of the expected indexes and hashes of consecutive pages.
     private struct Expected {
         var base: StoreState
-        var images: [(index: UInt64, hash: UInt64, isSuspect: Bool)]
+        var images: [BaseImage.Fields]
     }
 
     /// Reads pages from the file, bypassing the page store's cache, and verifies their checksums.
@@ -86,13 +86,7 @@ extension PageStore {
 
     private func expected(_ first: UInt32, _ count: Int) -> Expected {
         withLock { shared in
-            let images = (0..<UInt32(count)).map { offset in
-                let slot = table[first + offset]
-                return (
-                    slot.pointee.baseIndex.load(ordering: .relaxed),
-                    slot.pointee.baseHash.load(ordering: .relaxed), slot.pointee.isSuspect
-                )
-            }
+            let images = (0..<UInt32(count)).map { table[first + $0].pointee.base.fields }
             return Expected(base: shared.file.base, images: images)
         }
     }
@@ -120,8 +114,8 @@ extension PageStore {
     {
         let slot = table[page]
         return withLock { shared in
-            !shared.file.isTaken && shared.file.base == before && !slot.pointee.isSuspect
-                && slot.pointee.baseIndex.load(ordering: .relaxed) == index
+            !shared.file.isTaken && shared.file.base == before && !slot.pointee.base.isSuspect
+                && slot.pointee.base.index == index
                 && slot.pointee.newest == nil
         }
     }
@@ -133,12 +127,9 @@ extension PageStore {
     /// Returns nil if the page does not exist, or may have been torn by an interrupted checkpoint.
     public func expected(of page: UInt32) -> (index: UInt64, hash: UInt64)? {
         withLock { shared in
-            guard page > 0, page <= shared.file.base.pageCount, !table[page].pointee.isSuspect
+            guard page > 0, page <= shared.file.base.pageCount, !table[page].pointee.base.isSuspect
             else { return nil }
-            return (
-                table[page].pointee.baseIndex.load(ordering: .relaxed),
-                table[page].pointee.baseHash.load(ordering: .relaxed)
-            )
+            return (table[page].pointee.base.index, table[page].pointee.base.hash)
         }
     }
 
@@ -209,8 +200,8 @@ extension PageStore {
             try shared.file.takeForRepair()
             for (page, hash) in copies {
                 guard page > 0, page <= shared.file.base.pageCount,
-                    !table[page].pointee.isSuspect,
-                    table[page].pointee.baseHash.load(ordering: .relaxed) == hash
+                    !table[page].pointee.base.isSuspect,
+                    table[page].pointee.base.hash == hash
                 else {
                     shared.file.release()
                     throw .corruptPage(

@@ -176,8 +176,8 @@ extension PageStore {
         if let version = slot.pointee.version(at: batches.tip.index) {
             return version.header.pointee.hash
         }
-        let hash = slot.pointee.baseHash.load(ordering: .acquiring)
-        // Recheck the chain to detect a race: a checkpoint updates `baseHash` before it releases the version.
+        let hash = slot.pointee.base.hash
+        // Recheck the chain to detect a race: a checkpoint updates `base.hash` before it releases the version.
         return slot.pointee.version(at: batches.tip.index)?.header.pointee.hash ?? hash
     }
 

@@ -10,18 +10,11 @@ struct PageSlot: ~Copyable {
     let head = Atomic<UnsafeMutableRawPointer?>(nil)
     /// The cached copy of the page in the file, if any; changed only under the store's lock.
     let clean = Atomic<UnsafeMutableRawPointer?>(nil)
-    /// The log index that wrote the file's image; it only increases, so a reader can detect a racing checkpoint.
-    let baseIndex = Atomic<UInt64>(0)
-    /// The hash of the file's image; changed only under the store's lock.
-    let baseHash = Atomic<UInt64>(0)
+    let base = BaseImage()
     /// Whether the page is listed in `DirtyPages`; guarded by the store's lock.
     var isDirty = false
     /// Whether the page is listed in `ResidualPages`; guarded by the store's lock.
     var isResidual = false
-    /// Whether an interrupted checkpoint may have torn the page in the file; guarded by the store's lock.
-    ///
-    /// Cleared when redo passes that checkpoint or, for a page that it was to truncate, when the page is rewritten.
-    var isSuspect = false
 
     @inline(__always)
     var newest: Frame? {
@@ -40,6 +33,46 @@ struct PageSlot: ~Copyable {
         }
         return nil
     }
+}
+
+/// What the database file must hold for one page.
+///
+/// Invariants:
+/// - Once the store is open, the fields change only under its lock, so they are consistent while that lock is held.
+/// - `index` only increases, so a reader can detect a racing checkpoint.
+///
+/// The fields are atomic and no method is mutating, because `index` and `hash` are also read without the lock.
+struct BaseImage: ~Copyable {
+    typealias Fields = (index: UInt64, hash: UInt64, isSuspect: Bool)
+
+    private let storedIndex = Atomic<UInt64>(0)
+    private let storedHash = Atomic<UInt64>(0)
+    private let storedIsSuspect = Atomic(false)
+
+    /// The log index that wrote the image.
+    var index: UInt64 { storedIndex.load(ordering: .acquiring) }
+    var hash: UInt64 { storedHash.load(ordering: .acquiring) }
+    /// Whether an interrupted checkpoint may have torn the page in the file.
+    ///
+    /// Cleared when redo passes that checkpoint or, for a page that it was to truncate, when the page is rewritten.
+    var isSuspect: Bool { storedIsSuspect.load(ordering: .relaxed) }
+    /// All fields together; read this under the store's lock.
+    var fields: Fields { (index, hash, isSuspect) }
+
+    /// Records the image that `db.pages` lists or that a checkpoint is about to write.
+    func replace(index: UInt64, hash: UInt64) {
+        storedHash.store(hash, ordering: .relaxed)
+        storedIndex.store(index, ordering: .releasing)
+        setSuspect(false)
+    }
+
+    /// Records that the checkpoint at `index` truncated the page.
+    func truncate(at index: UInt64) {
+        storedIndex.store(index, ordering: .releasing)
+        storedHash.store(0, ordering: .relaxed)
+    }
+
+    func setSuspect(_ isSuspect: Bool) { storedIsSuspect.store(isSuspect, ordering: .relaxed) }
 }
 
 struct PageTable: ~Copyable {

@@ -114,10 +114,10 @@ extension PageStore {
             var items: [PageRequest.Item] = []
             for page in corruptPages.sorted() where page > 0 && page <= shared.file.base.pageCount {
                 let slot = table[page]
-                guard page != items.last?.page, !slot.pointee.isSuspect,
+                guard page != items.last?.page, !slot.pointee.base.isSuspect,
                     slot.pointee.newest == nil, items.count < PageLimits.snapshotWantedMax
                 else { continue }
-                let index = slot.pointee.baseIndex.load(ordering: .relaxed)
+                let index = slot.pointee.base.index
                 items.append(PageRequest.Item(page: page, index: index))
             }
             return PageRequest(items)

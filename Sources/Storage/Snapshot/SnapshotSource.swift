@@ -116,8 +116,8 @@ extension PageStore {
         let slot = table[page]
         while true {
             if let version = slot.pointee.version(at: index) { return version.index }
-            let base = slot.pointee.baseIndex.load(ordering: .acquiring)
-            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `baseIndex`.
+            let base = slot.pointee.base.index
+            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `base.index`.
             if slot.pointee.version(at: index) == nil { return base }
         }
     }
