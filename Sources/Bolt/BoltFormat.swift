@@ -23,8 +23,6 @@ enum BoltFormat {
     static let pageRunBytesMax = 256 << 20
     /// The maximum tree depth; even with two children per page, a deeper tree would not fit on any disk.
     static let depthMax = 64
-    /// The freelist page number that means no freelist is stored.
-    static let noFreelist = UInt64.max
 }
 
 enum BoltPageKind: UInt16, Sendable {

@@ -69,7 +69,7 @@ import TestSupport
         let statistics = rig.store.statistics()
         #expect(statistics.overlayBytes <= 8 * 4300)
         #expect(statistics.retiredBytes <= 8 * 4300)
-        #expect(statistics.committedIndex == 501)
+        #expect(rig.store.committedState.index == 501)
     }
 
     // Without this, each publication goes through all states that were published since the oldest reader began.

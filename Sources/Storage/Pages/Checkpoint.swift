@@ -6,7 +6,6 @@
 // checksums are durable; the file is truncated last. Readers and the writer run concurrently.
 
 internal import Glibc
-internal import Synchronization
 
 /// A checkpoint of the state that was committed when it began; confined to the thread that drives it.
 public final class Checkpoint {

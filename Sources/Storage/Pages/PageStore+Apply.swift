@@ -2,8 +2,6 @@
 // Belongs here: patching, verification, finishing recovery. Never here: which entries are committed.
 // An entry is fully verified before anything changes, so a bad entry leaves the store unchanged.
 
-internal import Synchronization
-
 extension PageStore {
     /// Applies an entry to the tip and verifies that the result matches the leader's; writer thread only.
     ///

@@ -3,8 +3,6 @@
 // Readers never block: before a page is overwritten in the file, its old image is linked into the version chain if a
 // reader of an older state may need it. The new version stays in the chain until no such reader is left.
 
-internal import Synchronization
-
 extension PageStore {
     /// Begins a checkpoint at the committed state; any thread, one at a time.
     ///

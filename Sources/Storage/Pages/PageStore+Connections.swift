@@ -3,7 +3,6 @@
 // Source: sqlite.org/pragma.html; "trap N" refers to the numbered pitfalls in Docs.docc/Pages.md, "SQLite's traps".
 
 internal import CSQLite
-internal import Synchronization
 
 extension PageStore {
     /// Opens the single writable connection; writer thread only.

@@ -2,8 +2,6 @@
 // Belongs here: the order of startup checks. Never here: redo (PageStore+Apply.swift), reading the log (WAL/).
 // An interrupted checkpoint is detected by its intent, which the caller reads from the log.
 
-internal import Synchronization
-
 extension PageStore {
     /// Opens the store in a directory that exists, or creates an empty one there.
     ///

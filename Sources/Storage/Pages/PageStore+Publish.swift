@@ -1,8 +1,6 @@
 // PageStore+Publish.swift: advances the committed state, rolls back the tip, and releases old page versions.
 // Belongs here: the order of steps. Never here: the states (PageBatches.swift), versions (PageBuffers.swift).
 
-internal import Synchronization
-
 extension PageStore {
     /// Makes everything up to `index` visible to new transactions; writer thread only.
     ///

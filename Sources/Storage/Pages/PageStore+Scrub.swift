@@ -3,8 +3,6 @@
 // Source: Replication.md, "Corruption and repair": a bad page is fetched from a peer, never served, never replicated.
 // Docs.docc/Pages.md, "Scrub and repair".
 
-internal import Synchronization
-
 /// What one call of `PageStore.scrub` found.
 public struct ScrubResult: Equatable, Sendable {
     /// The page at which to continue, or nil if the scrub reached the end of the file.

@@ -5,8 +5,6 @@
 // Invariants: checkpoint <= committed <= tip; no reader pins a state newer than committed; every page of a pinned state
 // is in memory or in the file. See PageStore+Invariants.swift.
 
-internal import Synchronization
-
 /// A database with versioned pages, in which one writer and many readers never wait for each other.
 public final class PageStore: @unchecked Sendable {
     // @unchecked Sendable: each field is immutable, guarded by `lock`, or confined to the writer thread.
@@ -100,7 +98,7 @@ public final class PageStore: @unchecked Sendable {
     /// Returns the current statistics; writer thread only.
     public func statistics() -> PageStoreStatistics {
         let free = freePages()
-        let (tip, committed) = (batches.tip, batches.committed)
+        let committed = batches.committed
         return withLock { shared in
             PageStoreStatistics(
                 pageCount: committed.pageCount, freePages: free,
@@ -109,8 +107,7 @@ public final class PageStore: @unchecked Sendable {
                 cacheBytes: shared.buffers.cachedCount * Frame.strideBytes,
                 allocatedBytes: shared.buffers.allocatedBytes,
                 oldestPinnedIndex: readers.oldestPin(atMost: committed.index),
-                checkpointIndex: shared.file.base.index, committedIndex: committed.index,
-                tipIndex: tip.index, dirtyPages: shared.dirty.count)
+                dirtyPages: shared.dirty.count)
         }
     }
 

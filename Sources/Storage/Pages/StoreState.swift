@@ -94,12 +94,6 @@ public struct PageStoreStatistics: Equatable, Sendable {
     public var allocatedBytes: Int
     /// The smallest index that a reader has pinned, or the committed index if there is no pin.
     public var oldestPinnedIndex: UInt64
-    /// The index of the last completed checkpoint.
-    public var checkpointIndex: UInt64
-    /// The committed index.
-    public var committedIndex: UInt64
-    /// The index of the newest sealed batch.
-    public var tipIndex: UInt64
     /// Pages that the next checkpoint would write.
     public var dirtyPages: Int
 }

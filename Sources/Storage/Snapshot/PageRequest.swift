@@ -3,8 +3,6 @@
 // Pages are requested by log index, because a page at a given index is identical on every member. A member that lags or
 // has corrupt pages of its own can therefore still help. Integers are little-endian.
 
-internal import Synchronization
-
 /// A list of requested pages, each identified by its number and by the entry that last changed it.
 public struct PageRequest: Equatable, Sendable {
     struct Item: Equatable, Sendable {

@@ -3,8 +3,6 @@
 // Source: Docs.docc/Pages.md, "Snapshots between members". Invariant: in a pinned state, the index of each page's last
 // change is fixed, so counting and sending select the same pages.
 
-internal import Synchronization
-
 /// Reads a pinned state for one receiver; confined to one thread at a time.
 ///
 /// The pin, and the page versions that it retains in memory, last as long as this object; see `isTooOld`.

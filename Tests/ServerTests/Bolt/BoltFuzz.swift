@@ -6,6 +6,8 @@
 /// Entry of the fuzzer.
 enum BoltFuzz {
     private static let pageSize = 1024
+    /// The freelist page number that means no freelist is stored.
+    private static let noFreelist = UInt64.max
 
     /// Reads bytes as a file by themselves, and as the pages behind two good meta pages.
     static func read(_ input: UnsafeBufferPointer<UInt8>) {
@@ -17,7 +19,7 @@ enum BoltFuzz {
         for page in [UInt64(0), 1] {
             BoltPageHeader(id: page, kind: .meta, count: 0, overflow: 0).append(to: &bytes)
             BoltMeta(
-                pageSize: UInt32(pageSize), root: root, freelist: BoltFormat.noFreelist,
+                pageSize: UInt32(pageSize), root: root, freelist: noFreelist,
                 highWater: UInt64(2 + pages), transaction: 2 - page
             ).append(to: &bytes)
             bytes += [UInt8](repeating: 0, count: (Int(page) + 1) * pageSize - bytes.count)
