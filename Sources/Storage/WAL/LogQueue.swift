@@ -9,7 +9,7 @@ struct LogQueue {
     /// The offset of the first unwritten record.
     private(set) var start = LogFrameHeader.bytes
     /// One mark per ticket, oldest first: where its records end, and how much it added to `SubmittedWrites.bytes`.
-    private(set) var marks: [Mark] = []
+    private var marks: [Mark] = []
     private var marksDone = 0
     /// Prebuilt frame padding, because a debug build appends `repeatElement` one byte at a time.
     private static let zeroes = [UInt8](repeating: 0, count: LogLimits.blockBytes)

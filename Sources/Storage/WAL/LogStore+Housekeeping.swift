@@ -127,10 +127,10 @@ extension LogStore {
 
     /// Recycles a released segment as a spare, or deletes it if it is corrupt or surplus; `housekeeping` is held.
     private func reclaim(_ segment: LogSegment) throws(StorageError) {
-        let (sequence, hasSpace) = nextSequence()
+        let (sequence, spares) = withLock { (segments.nextSequence, segments.spares.count) }
         let old = path(segment.sequence)
         var isRecycled = false
-        if hasSpace && !segment.isCorrupt && segment.size == options.segmentBytes {
+        if spares < LogLimits.sparesMax, !segment.isCorrupt, segment.size == options.segmentBytes {
             isRecycled = try install(old, as: sequence) != nil
         }
         if !isRecycled {
@@ -156,7 +156,8 @@ extension LogStore {
             try latchingFailure { () throws(DiskError) in try disk.remove(scratch) }
             throw recordPrepareFailure(error)
         }
-        if let spare = try install(scratch, as: nextSequence().sequence) { return spare }
+        let sequence = withLock { segments.nextSequence }
+        if let spare = try install(scratch, as: sequence) { return spare }
         throw recordPrepareFailure(.full(path: directory))
     }
 
@@ -230,10 +231,6 @@ extension LogStore {
             try file.write(zeroes, at: UInt64(offset))
             offset += zeroes.count
         }
-    }
-
-    private func nextSequence() -> (sequence: UInt64, hasSpace: Bool) {
-        withLock { (segments.nextSequence, segments.spares.count < LogLimits.sparesMax) }
     }
 
     /// Runs disk calls and fails the log permanently on any error except a lack of file descriptors; such a call had no

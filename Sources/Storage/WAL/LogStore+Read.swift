@@ -35,18 +35,14 @@ extension LogStore {
 
     /// The term of a durable entry or of `firstIndex - 1`; nil for any other index.
     public func term(of index: UInt64) -> UInt64? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return index <= readableLast ? table.term(of: index) : nil
+        withLock { index <= readableLast ? table.term(of: index) : nil }
     }
 
     /// The last durable entry that no queued truncation or reset discards; `monitor` is held.
     private var readableLast: UInt64 { min(table.last, submitted.truncationFloor) }
 
     private func isReadable(_ index: UInt64) -> Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return index > table.base && index <= readableLast
+        withLock { index > table.base && index <= readableLast }
     }
 
     /// The locations of a range of entries, and the segment files starting with that of the first entry.

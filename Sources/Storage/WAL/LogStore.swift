@@ -98,23 +98,16 @@ public final class LogStore: @unchecked Sendable {
         LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
     }
 
-    func path(_ sequence: UInt64) -> String { Self.path(directory, sequence) }
-
-    static func path(_ directory: String, _ sequence: UInt64) -> String {
+    func path(_ sequence: UInt64) -> String {
         let digits = String(sequence, radix: 16)
         return directory + "/" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
             + LogSegment.suffix
     }
 
-    /// The bytes left in a new segment after its header and first frame; `monitor` is held.
+    /// The bytes left in a new segment after its header and its frame of hard state and intent; `monitor` is held.
     var freshCapacity: Int {
-        options.segmentBytes - LogLimits.sectorBytes
-            - Self.frameBytes(headBytes(intent: savedIntent?.count ?? 0))
-    }
-
-    /// The size of the records in a segment's first frame: the hard state and an intent of `intent` bytes.
-    func headBytes(intent: Int) -> Int {
-        LogRecordHeader.bytes + LogHardState.payloadBytes + LogRecordHeader.bytes + intent
+        let head = 2 * LogRecordHeader.bytes + LogHardState.payloadBytes + (savedIntent?.count ?? 0)
+        return options.segmentBytes - LogLimits.sectorBytes - Self.frameBytes(head)
     }
 
     /// The size on disk of a frame with `records` bytes of records, rounded up to whole sectors.
