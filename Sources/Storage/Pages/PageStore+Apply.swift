@@ -159,7 +159,8 @@ extension PageStore {
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
         // Pages past the new end stay suspect: they may have been truncated, and are no longer needed.
-        withLock { _ in for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
+        withLock { _ in
+            for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
         }
         endRecovery()
         collect()

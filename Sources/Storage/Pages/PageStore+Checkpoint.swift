@@ -103,9 +103,9 @@ extension PageStore {
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // Pins below `base.index` are ignored: their version is already in the chain, or their state lacks the page (and
-        // after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to be
-        // retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
+        // Pins below `base.index` are ignored: their version is already in the chain, or their state lacks the page
+        // (and after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to
+        // be retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
         // database when readers were admitted.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
             let first = max(slot.pointee.base.index, shared.collectedIndex)

@@ -113,8 +113,7 @@ extension PageStore {
         let slot = table[page]
         return withLock { shared in
             !shared.file.isTaken && shared.file.base == before && !slot.pointee.base.isSuspect
-                && slot.pointee.base.index == index
-                && slot.pointee.newest == nil
+                && slot.pointee.base.index == index && slot.pointee.newest == nil
         }
     }
 
@@ -198,8 +197,7 @@ extension PageStore {
             try shared.file.takeForRepair()
             for (page, hash) in copies {
                 guard page > 0, page <= shared.file.base.pageCount,
-                    !table[page].pointee.base.isSuspect,
-                    table[page].pointee.base.hash == hash
+                    !table[page].pointee.base.isSuspect, table[page].pointee.base.hash == hash
                 else {
                     shared.file.release()
                     throw .corruptPage(
