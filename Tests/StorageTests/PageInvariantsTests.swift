@@ -6,6 +6,11 @@ import Testing
 @testable import Storage
 
 @Suite struct PageInvariantsTests {
+    @Test("table: a page's slot takes 40 bytes")
+    func slotSize() {
+        #expect(MemoryLayout<PageSlot>.stride == 40)
+    }
+
     @Test(
         "check: a page that no checkpoint would write is found, and lists that are not what slots say"
     )
