@@ -14,7 +14,7 @@ extension MemberProcess {
     func scheduleFlush() {
         guard hasLogWriter else { return }
         if waitsForSpace, store.log.isRetryDue { waitsForSpace = false }
-        guard !isFlushing, !waitsForSpace, store.log.queuedBytes > 0 else {
+        guard !isFlushing, !waitsForSpace, store.log.submitted.bytes > 0 else {
             return scheduleHousekeeping()
         }
         isFlushing = true
@@ -51,7 +51,7 @@ extension MemberProcess {
     private static let syncMicrosecondsMax: UInt64 = .seconds(30)
 
     /// The paths of the log segments, oldest first; the last one is being written.
-    var segmentPaths: [String] { store.log.segments.map(\.file.path) }
+    var segmentPaths: [String] { store.log.segments.inUse.map(\.file.path) }
 
     /// Writes the queued log data immediately, so that a pending power loss can tear it.
     func flushBeforePowerLoss() { _ = write() }

@@ -2,8 +2,6 @@
 // Belongs here: patching, verification, finishing recovery. Never here: which entries are committed.
 // An entry is fully verified before anything changes, so a bad entry leaves the store unchanged.
 
-internal import Synchronization
-
 extension PageStore {
     /// Applies an entry to the tip and verifies that the result matches the leader's; writer thread only.
     ///
@@ -161,7 +159,9 @@ extension PageStore {
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
         // Pages past the new end stay suspect: they may have been truncated, and are no longer needed.
-        withLock { _ in for (page, _) in intent.pages { table[page].pointee.isSuspect = false } }
+        withLock { _ in
+            for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
+        }
         endRecovery()
         collect()
     }

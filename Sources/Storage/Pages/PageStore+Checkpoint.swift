@@ -3,8 +3,6 @@
 // Readers never block: before a page is overwritten in the file, its old image is linked into the version chain if a
 // reader of an older state may need it. The new version stays in the chain until no such reader is left.
 
-internal import Synchronization
-
 extension PageStore {
     /// Begins a checkpoint at the committed state; any thread, one at a time.
     ///
@@ -96,9 +94,7 @@ extension PageStore {
                 frame.header.pointee.isInBase = false
                 older = frame.older
             }
-            slot.pointee.baseHash.store(version.header.pointee.hash, ordering: .relaxed)
-            slot.pointee.baseIndex.store(version.index, ordering: .releasing)
-            slot.pointee.isSuspect = false
+            slot.pointee.base.replace(index: version.index, hash: version.header.pointee.hash)
             return version
         }
     }
@@ -107,15 +103,14 @@ extension PageStore {
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // Pins below `baseIndex` are ignored: their version is already in the chain, or their state lacks the page (and
-        // after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to be
-        // retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
+        // Pins below `base.index` are ignored: their version is already in the chain, or their state lacks the page
+        // (and after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to
+        // be retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
         // database when readers were admitted.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
-            let first = max(
-                slot.pointee.baseIndex.load(ordering: .relaxed), shared.collectedIndex)
+            let first = max(slot.pointee.base.index, shared.collectedIndex)
             guard let reader = readers.pins(below: target).first(where: { $0 >= first }),
-                page <= shared.file.base.pageCount, !slot.pointee.isSuspect,
+                page <= shared.file.base.pageCount, !slot.pointee.base.isSuspect,
                 slot.pointee.version(at: reader) == nil
             else { return nil }
             return (shared.buffers.take(page: page, index: 0), reader)
@@ -153,8 +148,7 @@ extension PageStore {
             if target.pageCount < from.pageCount {
                 for page in (target.pageCount + 1)...from.pageCount {
                     shared.residual.add(page, table[page])
-                    table[page].pointee.baseIndex.store(target.index, ordering: .releasing)
-                    table[page].pointee.baseHash.store(0, ordering: .relaxed)
+                    table[page].pointee.base.truncate(at: target.index)
                 }
             }
             // The checkpoint's own pin no longer counts.

@@ -2,8 +2,6 @@
 // Belongs here: the order of startup checks. Never here: redo (PageStore+Apply.swift), reading the log (WAL/).
 // An interrupted checkpoint is detected by its intent, which the caller reads from the log.
 
-internal import Synchronization
-
 extension PageStore {
     /// Opens the store in a directory that exists, or creates an empty one there.
     ///
@@ -105,8 +103,7 @@ extension PageStore {
         var sum: UInt64 = 0
         try files.side.load(pageCount: pageCount) { page, index, hash in
             sum ^= hash
-            table[page].pointee.baseIndex.store(index, ordering: .relaxed)
-            table[page].pointee.baseHash.store(hash, ordering: .relaxed)
+            table[page].pointee.base.replace(index: index, hash: hash)
         }
         guard let recovery else {
             guard sum == base.databaseHash else {
@@ -128,10 +125,10 @@ extension PageStore {
     /// Besides the pages it was to write, these include the pages it was to truncate: an earlier interrupted checkpoint
     /// may have written them, and redo reads them until it reaches the truncating entry.
     private func markSuspect(_ intent: CheckpointIntent) {
-        for (page, _) in intent.pages { table[page].pointee.isSuspect = true }
+        for (page, _) in intent.pages { table[page].pointee.base.setSuspect(true) }
         guard intent.state.pageCount < batches.committed.pageCount else { return }
         for page in (intent.state.pageCount + 1)...batches.committed.pageCount {
-            table[page].pointee.isSuspect = true
+            table[page].pointee.base.setSuspect(true)
         }
     }
 

@@ -3,8 +3,6 @@
 // Pages are requested by log index, because a page at a given index is identical on every member. A member that lags or
 // has corrupt pages of its own can therefore still help. Integers are little-endian.
 
-internal import Synchronization
-
 /// A list of requested pages, each identified by its number and by the entry that last changed it.
 public struct PageRequest: Equatable, Sendable {
     struct Item: Equatable, Sendable {
@@ -114,10 +112,10 @@ extension PageStore {
             var items: [PageRequest.Item] = []
             for page in corruptPages.sorted() where page > 0 && page <= shared.file.base.pageCount {
                 let slot = table[page]
-                guard page != items.last?.page, !slot.pointee.isSuspect,
+                guard page != items.last?.page, !slot.pointee.base.isSuspect,
                     slot.pointee.newest == nil, items.count < PageLimits.snapshotWantedMax
                 else { continue }
-                let index = slot.pointee.baseIndex.load(ordering: .relaxed)
+                let index = slot.pointee.base.index
                 items.append(PageRequest.Item(page: page, index: index))
             }
             return PageRequest(items)

@@ -3,8 +3,6 @@
 // Source: Docs.docc/Pages.md, "Snapshots between members". Invariant: in a pinned state, the index of each page's last
 // change is fixed, so counting and sending select the same pages.
 
-internal import Synchronization
-
 /// Reads a pinned state for one receiver; confined to one thread at a time.
 ///
 /// The pin, and the page versions that it retains in memory, last as long as this object; see `isTooOld`.
@@ -116,8 +114,8 @@ extension PageStore {
         let slot = table[page]
         while true {
             if let version = slot.pointee.version(at: index) { return version.index }
-            let base = slot.pointee.baseIndex.load(ordering: .acquiring)
-            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `baseIndex`.
+            let base = slot.pointee.base.index
+            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `base.index`.
             if slot.pointee.version(at: index) == nil { return base }
         }
     }

@@ -41,24 +41,18 @@ extension LogStore {
     /// - Throws: as `flush`.
     public func seal() throws(StorageError) {
         while try flush() != nil {}
-        _ = try append([], hardState: lastHardState())
+        _ = try append([], hardState: withLock { savedHardState })
         _ = try flush()
     }
 
-    private func lastHardState() -> LogHardState {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return savedHardState
-    }
-
-    /// Swaps `pending` and `outgoing` if `outgoing` is fully written; returns the newest saved ticket.
+    /// Refills `outgoing` if it is fully written; returns the newest saved ticket.
     private func takeQueued() throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw failure }
         isRetryDue = false
-        if outgoing.isEmpty { swap(&outgoing, &pending) }
-        return savedTicket
+        submitted.refill(&outgoing)
+        return submitted.savedTicket
     }
 
     private func writeFrame() throws(StorageError) {
@@ -78,16 +72,12 @@ extension LogStore {
         let recordsOffset = segment.end + LogFrameHeader.bytes
         monitor.lock()
         defer { monitor.unlock() }
-        segments[segments.count - 1].end += Self.frameBytes(written - LogFrameHeader.bytes)
-        writeFull = false
+        segments.extendActive(by: Self.frameBytes(written - LogFrameHeader.bytes))
         outgoing.withFrame(end: end) { frame in
             let body = UnsafeRawBufferPointer(rebasing: frame[LogFrameHeader.bytes...])
             publish(body, sequence: segment.sequence, offset: recordsOffset)
         }
-        for mark in outgoing.advance(to: end) {
-            savedTicket = mark.ticket
-            queuedBytes -= mark.charge
-        }
+        for mark in outgoing.advance(to: end) { submitted.finish(mark) }
     }
 
     /// The number of zeros that pad a frame to the end of its last file system block.
@@ -100,7 +90,7 @@ extension LogStore {
 
     /// Chooses the extent and segment of the next frame, rolling over if the active segment is full.
     private func planFrame() throws(StorageError) -> (end: Int, segment: LogSegment) {
-        if let segment = current(),
+        if let segment = withLock({ segments.active }),
             let end = outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false)
         {
             return (end, segment)
@@ -115,14 +105,8 @@ extension LogStore {
 
     /// Whether the next frame fits into the active segment without a rollover.
     private var fitsCurrent: Bool {
-        guard let segment = current() else { return false }
+        guard let segment = withLock({ segments.active }) else { return false }
         return outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false) != nil
-    }
-
-    private func current() -> LogSegment? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return segments.last
     }
 
     /// Fills in the records' CRCs and the frame header.
@@ -160,25 +144,20 @@ extension LogStore {
                 savedIntent = Array(payload)
             case .truncation:
                 table.truncate(after: record.index)
-                finishTruncation()
+                submitted.finishTruncation()
             case .reset:
                 table.reset(to: record.index, term: record.term)
-                finishTruncation()
+                submitted.finishTruncation()
             }
             offset += record.recordBytes
         }
-    }
-
-    private func finishTruncation() {
-        queuedTruncations -= 1
-        if queuedTruncations == 0 { truncationFloor = .max }
     }
 
     /// Starts the next segment, whose first frame repeats the hard state and the checkpoint intent.
     private func rollOver() throws(StorageError) -> LogSegment {
         var segment = try takeSpare()
         monitor.lock()
-        let previousEnd = segments.last?.end ?? 0
+        let previousEnd = segments.active?.end ?? 0
         let header = LogSegmentHeader(
             sequence: segment.sequence, salt: salt, baseIndex: table.last,
             baseTerm: table.lastTerm, previousEnd: UInt64(previousEnd),
@@ -197,9 +176,7 @@ extension LogStore {
         segment.end += Self.frameBytes(head.count - LogFrameHeader.bytes)
         monitor.lock()
         defer { monitor.unlock() }
-        writeFull = false
-        spares.removeFirst()
-        segments.append(segment)
+        segments.activate(segment)
         requestHousekeeping()
         return segment
     }
@@ -209,7 +186,9 @@ extension LogStore {
     static func headFrame(
         of segment: LogSegment, salt: UInt64, hardState: LogHardState, intent: [UInt8]?
     ) -> [UInt8] {
-        var head = LogQueue.head(hardState: hardState, intent: intent)
+        var head = LogQueue()
+        head.append(hardState)
+        if let intent { head.append(intent: intent) }
         head.withFrame(end: head.bytes.count) { seal($0, in: segment, salt: salt) }
         return head.bytes
     }
@@ -218,18 +197,12 @@ extension LogStore {
     ///
     /// The segment stays in `spares` until the rollover succeeds, so that a full disk leaves the state unchanged.
     private func takeSpare() throws(StorageError) -> LogSegment {
-        if let spare = firstSpare() { return spare }
+        if let spare = withLock({ segments.spares.first }) { return spare }
         housekeeping.lock()
         defer { housekeeping.unlock() }
         // The housekeeper may have finished a spare while this thread waited for the lock.
-        if let spare = firstSpare() { return spare }
+        if let spare = withLock({ segments.spares.first }) { return spare }
         return try prepareSpare()
-    }
-
-    private func firstSpare() -> LogSegment? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return spares.first
     }
 
     /// Runs a write; a disk-full error is retryable, because the next frame overwrites any partial data.
@@ -238,9 +211,7 @@ extension LogStore {
             try body()
         } catch {
             guard case .full = error else { throw latch(error) }
-            monitor.lock()
-            defer { monitor.unlock() }
-            writeFull = true
+            withLock { segments.recordWriteFull() }
             throw .disk(error)
         }
     }
@@ -255,23 +226,6 @@ extension LogStore {
         } catch {
             throw latch(error)
         }
-    }
-}
-
-extension LogQueue {
-    /// A queue that holds the records of a segment's first frame.
-    static func head(hardState: LogHardState, intent: [UInt8]?) -> LogQueue {
-        var queue = LogQueue()
-        let state = LogRecordHeader(
-            type: .hardState, index: hardState.commit, term: hardState.term,
-            length: LogHardState.payloadBytes)
-        withUnsafeBytes(of: hardState.vote.littleEndian) { queue.append(state, payload: $0) }
-        if let intent {
-            let header = LogRecordHeader(
-                type: .checkpointIntent, index: 0, term: 0, length: intent.count)
-            intent.withUnsafeBytes { queue.append(header, payload: $0) }
-        }
-        return queue
     }
 }
 

@@ -29,36 +29,16 @@ public final class LogStore: @unchecked Sendable {
     /// Held across the disk I/O that preallocates or reclaims segments; acquired before `monitor`.
     let housekeeping = Monitor()
 
-    // The submitted state, which may not be durable yet.
-    var pending = LogQueue()
-    var queuedLast: UInt64
-    var queuedLastTerm: UInt64
-    var lastTicket = LogTicket(0)
-    /// The frame bytes of all appends that are not durable yet; at most `queueBytesMax` plus one append.
-    var queuedBytes = 0
-    /// The number of queued truncations and resets, and the lowest index that they keep; see `readableLast`.
-    var queuedTruncations = 0
-    var truncationFloor = UInt64.max
+    var submitted: SubmittedWrites
 
     // The durable state.
     var table: LogTable
-    var savedTicket = LogTicket(0)
     var savedHardState: LogHardState
     var savedIntent: [UInt8]?
-    /// Segments in use, oldest first, without gaps; the last one is being written.
-    var segments: [LogSegment]
-    /// Preallocated segments, in order; their sequence numbers continue those of `segments`.
-    var spares: [LogSegment]
-    /// Released segments, oldest first, whose files have not been reclaimed yet.
-    var retired: [LogSegment] = []
+    var segments: LogSegments
 
     // Error state.
     var failure: StorageError?
-    /// Whether the last preallocation (`prepareFull`) or frame write (`writeFull`) found the disk full.
-    var prepareFull = false
-    var writeFull = false
-    /// Whether a spare was deleted to free space for writes to the active segment; see `releaseSpare`.
-    var hasReleasedSpare = false
     var isStopping = false
     /// Whether an append, a new spare or a `retry` call has occurred since the last flush began.
     var isRetryDue = false
@@ -77,35 +57,28 @@ public final class LogStore: @unchecked Sendable {
         self.options = options
         self.salt = salt
         table = found.table
-        queuedLast = found.table.last
-        queuedLastTerm = found.table.lastTerm
+        submitted = SubmittedWrites(lastIndex: found.table.last, lastTerm: found.table.lastTerm)
         savedHardState = found.hardState
         savedIntent = found.intent
-        segments = found.segments
-        spares = found.spares
-        retired = found.retired
+        segments = LogSegments(found)
+    }
+
+    /// Runs `body` with `monitor` held.
+    @inline(__always)
+    func withLock<Value>(_ body: () -> Value) -> Value {
+        monitor.lock()
+        defer { monitor.unlock() }
+        return body()
     }
 
     /// The first entry that can be read; one past `lastIndex` if there is none.
-    public var firstIndex: UInt64 {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return table.base + 1
-    }
+    public var firstIndex: UInt64 { withLock { table.base + 1 } }
 
     /// The index of the last submitted entry, durable or not.
-    public var lastIndex: UInt64 {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return queuedLast
-    }
+    public var lastIndex: UInt64 { withLock { submitted.lastIndex } }
 
     /// The newest ticket whose records are durable.
-    public var savedThrough: LogTicket {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return savedTicket
-    }
+    public var savedThrough: LogTicket { withLock { submitted.savedTicket } }
 
     /// The remaining preallocated space, and whether the disk is full.
     ///
@@ -113,10 +86,11 @@ public final class LogStore: @unchecked Sendable {
     public var space: LogSpace {
         monitor.lock()
         defer { monitor.unlock() }
-        let spare = spares.isEmpty ? 0 : freshCapacity
+        let spare = segments.spares.isEmpty ? 0 : freshCapacity
+        let prepared = max(0, segments.activeCapacity + spare - submitted.bytes)
         return LogSpace(
-            preparedBytes: writeFull ? 0 : max(0, currentCapacity + spare - queuedBytes),
-            isFull: prepareFull || writeFull, hasReleasedSpare: hasReleasedSpare)
+            preparedBytes: segments.writeFull ? 0 : prepared, isFull: segments.isFull,
+            hasReleasedSpare: segments.hasReleasedSpare)
     }
 
     /// The largest payload one entry or intent may have.
@@ -124,29 +98,16 @@ public final class LogStore: @unchecked Sendable {
         LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
     }
 
-    func path(_ sequence: UInt64) -> String { Self.path(directory, sequence) }
-
-    static func path(_ directory: String, _ sequence: UInt64) -> String {
+    func path(_ sequence: UInt64) -> String {
         let digits = String(sequence, radix: 16)
         return directory + "/" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
             + LogSegment.suffix
     }
 
-    /// The bytes left in the active segment; `monitor` is held.
-    var currentCapacity: Int {
-        guard let current = segments.last else { return 0 }
-        return max(0, current.size - current.end)
-    }
-
-    /// The bytes left in a new segment after its header and first frame; `monitor` is held.
+    /// The bytes left in a new segment after its header and its frame of hard state and intent; `monitor` is held.
     var freshCapacity: Int {
-        options.segmentBytes - LogLimits.sectorBytes
-            - Self.frameBytes(headBytes(intent: savedIntent?.count ?? 0))
-    }
-
-    /// The size of the records in a segment's first frame: the hard state and an intent of `intent` bytes.
-    func headBytes(intent: Int) -> Int {
-        LogRecordHeader.bytes + LogHardState.payloadBytes + LogRecordHeader.bytes + intent
+        let head = 2 * LogRecordHeader.bytes + LogHardState.payloadBytes + (savedIntent?.count ?? 0)
+        return options.segmentBytes - LogLimits.sectorBytes - Self.frameBytes(head)
     }
 
     /// The size on disk of a frame with `records` bytes of records, rounded up to whole sectors.
@@ -165,29 +126,6 @@ public final class LogStore: @unchecked Sendable {
         workArrived.signal()
         housekeepingDue.signal()
         return latched
-    }
-}
-
-struct LogSegment {
-    static let suffix = ".wal"
-
-    let sequence: UInt64
-    let file: any DiskFile
-    /// The file's length, which never changes while it is in use.
-    let size: Int
-    /// The index of the last entry before this segment.
-    var baseIndex: UInt64 = 0
-    /// The sector-aligned offset of the next frame.
-    var end = 0
-    /// Whether part of the file may be unreadable, in which case it is deleted instead of recycled.
-    var isCorrupt = false
-
-    /// The sequence number in a segment's file name; nil for any other name.
-    static func sequence(ofName name: String) -> UInt64? {
-        guard name.hasSuffix(suffix) else { return nil }
-        let digits = name.dropLast(suffix.count)
-        guard digits.utf8.count == 16 else { return nil }
-        return UInt64(digits, radix: 16)
     }
 }
 
