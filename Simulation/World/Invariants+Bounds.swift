@@ -70,8 +70,8 @@ extension Invariants {
         }
         let batchesMax = max(
             ReplicaLimits.batchesInFlightHighLatencyMax, ReplicaLimits.batchesInFlightSoleVoterMax)
-        guard replica.inFlight.count > batchesMax else { return nil }
-        return "\(replica.inFlight.count) uncommitted batches"
+        guard replica.pipeline.count > batchesMax else { return nil }
+        return "\(replica.pipeline.count) uncommitted batches"
     }
 
     /// Describes the limit that a store exceeds; nil if there is none.

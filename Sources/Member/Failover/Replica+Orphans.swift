@@ -1,5 +1,5 @@
 // Replica+Orphans.swift: the uncommitted batches ("orphans") of a leader that was deposed.
-// Belongs here: responding to or retrying their requests. Never here: tracking the batches (BatchesInFlight.swift).
+// Belongs here: responding to or retrying their requests. Never here: tracking the batches (BatchPipeline.swift).
 // Source: Replication.md, "Leader changes".
 //
 // An entry that is truncated from this member's log may still be committed from another member's (Raft paper, figure
@@ -18,9 +18,9 @@ extension Replica {
 
     /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.
     func settleOrphans(by published: Range<LogIndex>) {
-        guard inFlight.hasOrphans else { return }
+        guard pipeline.hasOrphans else { return }
         let last = node.entry(at: published.upperBound.previous).id
-        for batch in inFlight.takeOrphans(decidedBy: last) {
+        for batch in pipeline.takeOrphans(decidedBy: last) {
             var isCommitted =
                 published.contains(LogIndex(batch.index))
                 && node.entry(at: LogIndex(batch.index)).id.term.rawValue == batch.term

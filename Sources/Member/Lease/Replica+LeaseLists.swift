@@ -15,7 +15,7 @@ extension Replica {
     func serveLeaseLists() {
         guard !leaseLists.isEmpty else { return }
         guard let tip else { return leaseLists.takeAll().forEach(queue) }
-        var heldBytes = inFlight.responseBytes + reads.responseBytes
+        var heldBytes = pipeline.responseBytes + reads.responseBytes
         let deadline = output.turnMilliseconds.total + ReplicaLimits.leaseListMillisecondsMax
         while heldBytes < capacity.budget.heldResponseBytes, let request = leaseLists.popFirst() {
             guard request.expires > now else {

@@ -82,7 +82,7 @@ extension Replica {
         #if SIMULATION
             if ServerBug.answeredWithFormer.isPlanted { last += 1 }
         #endif
-        while let batch = inFlight.takeCommitted(through: last) {
+        while let batch = pipeline.takeCommitted(through: last) {
             publication.advance(to: batch.header.revision)
             changesMembers = changesMembers || batch.changesMembers
             deliver(batch)

@@ -9,7 +9,7 @@ internal import Storage
 
 extension Replica {
     /// Whether the limit on uncommitted batches allows another batch.
-    var hasWindow: Bool { inFlight.hasWindow(isSoleVoter: status.readsLocally, now: now) }
+    var hasWindow: Bool { pipeline.hasWindow(isSoleVoter: status.readsLocally, now: now) }
 
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
     var isThrottled: Bool {
@@ -17,7 +17,7 @@ extension Replica {
         role.leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
         let throttleBytes = capacity.budget.throttleBytes(databaseBytes: pages.tipState.byteCount)
         if pageMemory.delaysBatch(
-            after: now.since(inFlight.lastBegun), throttleBytes: throttleBytes)
+            after: now.since(pipeline.lastBegun), throttleBytes: throttleBytes)
         {
             wantsCheckpoint = true
             return true
@@ -27,9 +27,9 @@ extension Replica {
 
     /// Whether the member with the smallest budget has memory for another batch besides the uncommitted ones.
     private var hasMemoryInFlight: Bool {
-        inFlight.byteCount < capacity.budget.inFlightBytes
-            && inFlight.pageBytes < capacity.budget.batchPageBytes / 4
-            && inFlight.responseBytes < capacity.budget.heldResponseBytes
+        pipeline.byteCount < capacity.budget.inFlightBytes
+            && pipeline.pageBytes < capacity.budget.batchPageBytes / 4
+            && pipeline.responseBytes < capacity.budget.heldResponseBytes
     }
 
     /// Executes queued requests, as far as the window of uncommitted batches allows.
@@ -61,7 +61,7 @@ extension Replica {
                     now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
                     isLogSpaceLow: DiskSpaceMonitor.isLow(logSpace))
             guard !chunk.isEmpty || !due.isEmpty else { return }
-            inFlight.begin(now: now)
+            pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             let executed = try runBatch(chunk, due, on: tip)
             let wasHeavy =
@@ -271,7 +271,7 @@ extension Replica {
         let pageBytes = pages.pendingBytes
         pages.seal(index: last, term: first.term.rawValue)
         issueReceipts(of: node.last, responses: responses)
-        inFlight.add(
+        pipeline.add(
             ProposedBatch(
                 index: last, term: first.term.rawValue,
                 byteCount: payloads.reduce(0) { $0 + $1.count }, responses: responses,
@@ -283,7 +283,7 @@ extension Replica {
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.
-                for response in inFlight.takeNewestResponses() { post(response, dependingOn: 0) }
+                for response in pipeline.takeNewestResponses() { post(response, dependingOn: 0) }
             }
         #endif
         status.leases = executor.leases.count

@@ -193,7 +193,7 @@ extension Replica {
         let postponed = role.leadership?.postponed ?? []
         role = .follower(FollowerState())
         pages.discard(after: pages.committedState.index)
-        inFlight.orphan()
+        pipeline.orphan()
         for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()

@@ -24,7 +24,7 @@ extension Replica {
         let leads = role.leadership != nil
         precondition(
             leads == (node.role == .leader), "\(leads ? "leads" : "follows") as \(node.role)")
-        guard let open = inFlight.indexes else { return }
+        guard let open = pipeline.indexes else { return }
         precondition(
             leads && open.upperBound <= node.last.index.rawValue,
             "batch \(open.upperBound) in flight, last \(node.last.index.rawValue)")

@@ -28,7 +28,7 @@ extension Replica {
         }
         let response = ProposedBatch.Response(to: request.origin, .message(message))
         // The list of leases is this member's own view (L5), so it needs no quorum once everything is committed.
-        if case .leaseLeases = request.body, inFlight.isEmpty, hasCommittedInTerm {
+        if case .leaseLeases = request.body, pipeline.isEmpty, hasCommittedInTerm {
             post(response, dependingOn: pages.tipState.index)
         } else {
             respond([response], isConfirmed: isConfirmed(by: request))
@@ -181,7 +181,7 @@ extension Replica {
         _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil,
         isConfirmed: Bool = false
     ) {
-        let entry = entry ?? inFlight.indexes?.upperBound ?? 0
+        let entry = entry ?? pipeline.indexes?.upperBound ?? 0
         guard status.readsLocally || isConfirmed else {
             for respond in responses {
                 status.countRead()
@@ -189,7 +189,7 @@ extension Replica {
             }
             return
         }
-        if entry > status.applied, inFlight.hold(responses, until: entry) { return }
+        if entry > status.applied, pipeline.hold(responses, until: entry) { return }
         for respond in responses { post(respond, dependingOn: entry) }
     }
 }

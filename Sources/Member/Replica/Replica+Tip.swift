@@ -22,7 +22,7 @@ extension Replica {
             role.leadership?.tip = nil
             // Without a tip, in-flight batches are published like another leader's entries; the log decides their
             // outcome.
-            inFlight.orphan()
+            pipeline.orphan()
             return false
         }
     }
@@ -113,7 +113,7 @@ extension Replica {
         }
         pages.seal(index: first.index.rawValue, term: first.term.rawValue)
         issueReceipts(of: first, responses: [])
-        inFlight.add(
+        pipeline.add(
             ProposedBatch(
                 index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
                 responses: [], events: [], header: header, changesMembers: true))

@@ -49,7 +49,7 @@ extension Replica {
         }
         wake.add(reads.peerWaitDeadline)
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
-        if !status.readsLocally, !hasWindow { wake.add(inFlight.nextWindow) }
+        if !status.readsLocally, !hasWindow { wake.add(pipeline.nextWindow) }
         if isSingleNode { wake.add(reads.nextRetry) }
         // Overdue background work was blocked in the last turn. Retry after a tick, unless the blocking event wakes the
         // replica sooner.
@@ -75,7 +75,7 @@ extension Replica {
     private var isWaiting: Bool {
         corruption != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
             // A backlog behind in-flight batches needs no timer: their commit wakes the replica.
-            || !backlog.isEmpty && (inFlight.isEmpty || isThrottled)
+            || !backlog.isEmpty && (pipeline.isEmpty || isThrottled)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
     }
 

@@ -108,7 +108,7 @@ package final class Replica {
     /// Lists of leases, and of their keys, that this leader has yet to serve.
     var leaseLists = RequestQueue()
     /// Batches that wait for their commit, with their responses.
-    var inFlight = BatchesInFlight()
+    var pipeline = BatchPipeline()
     /// The first committed entry of a batch whose last part is not committed yet.
     var firstHeldPart: LogIndex?
     /// Unfinished log saves, and the messages that wait for them.
@@ -304,7 +304,7 @@ package final class Replica {
             try requestReadIndex()
         }
         if failure == nil { checkInvariants() }
-        status.pendingProposals = backlog.callCount + forwards.count + inFlight.callCount
+        status.pendingProposals = backlog.callCount + forwards.count + pipeline.callCount
     }
 
     /// Updates the time before any input is processed.
@@ -428,7 +428,7 @@ package final class Replica {
         failure = error
         status.noteFailure(of: settings.identity.memberID, now: now)
         output.report(.stopped(error))
-        for response in inFlight.takeResponses() {
+        for response in pipeline.takeResponses() {
             // The outcome is unknown: only this member stops, and the other members may still commit the batch.
             fail(response.origin, response.origin.isCall ? .stopped : .timeoutLeaderFailure)
         }

@@ -1,5 +1,5 @@
 // RequestOutcome.swift: the result of a local or forwarded request.
-// Belongs here: the cases. Never here: when to respond (BatchesInFlight.swift), encoding (ForwardCodec.swift).
+// Belongs here: the cases. Never here: when to respond (BatchPipeline.swift), encoding (ForwardCodec.swift).
 
 package import Calls
 

@@ -1,5 +1,5 @@
 // OpenBatch.swift: the inputs of the executing batch, and the results that are reported when it commits.
-// Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchesInFlight.swift).
+// Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchPipeline.swift).
 
 /// The batch that is being executed, or was executed last.
 struct OpenBatch {

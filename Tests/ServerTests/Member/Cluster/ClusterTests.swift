@@ -254,19 +254,19 @@ import TestSupport
             leader.turn()
         }
         // Then the third request waits for that moment, and no longer
-        #expect(leader.replica.inFlight.count == 2)
+        #expect(leader.replica.pipeline.count == 2)
         let patience = ReplicaLimits.extraBatchDelayMilliseconds
         #expect(leader.replica.nextWake == Tick(milliseconds: leader.now + patience))
         leader.turn(after: patience - 1)
-        #expect(leader.replica.inFlight.count == 2)
+        #expect(leader.replica.pipeline.count == 2)
         leader.turn(after: 1)
-        #expect(leader.replica.inFlight.count == 3)
+        #expect(leader.replica.pipeline.count == 3)
         // And at the bound for an answer
         for number in 0..<ReplicaLimits.batchesInFlightHighLatencyMax {
             leader.send(.put("k", "\(number)"))
             leader.turn(after: patience)
         }
-        #expect(leader.replica.inFlight.count == ReplicaLimits.batchesInFlightHighLatencyMax)
+        #expect(leader.replica.pipeline.count == ReplicaLimits.batchesInFlightHighLatencyMax)
         #expect(leader.replica.backlog.count == 3)
         let wake = try #require(leader.replica.nextWake)
         #expect(wake > Tick(milliseconds: leader.now))

@@ -38,7 +38,7 @@ import Testing
         cluster.isolate(leader)
         let tickets = (0..<30).map { _ in rig.send(body) }
         cluster.run(milliseconds: 150)
-        let held = rig.replica.inFlight.responseBytes + rig.replica.reads.responseBytes
+        let held = rig.replica.pipeline.responseBytes + rig.replica.reads.responseBytes
         #expect((50_000..<2 * Self.budget.heldResponseBytes).contains(held))
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 3000)

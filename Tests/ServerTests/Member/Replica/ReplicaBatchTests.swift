@@ -47,7 +47,7 @@ import TestSupport
         let each = ReplicaLimits.changesPerBatchMax / 4
         let tickets = (0..<7).map { _ in rig.send(Self.puts(each)) }
         rig.turn()
-        #expect(rig.replica.inFlight.responseCounts == [4])
+        #expect(rig.replica.pipeline.responseCounts == [4])
         #expect(rig.replica.backlog.count == 3)
         rig.settle()
         #expect(rig.output.outcomes.map(\.ticket) == tickets)
@@ -72,12 +72,12 @@ import TestSupport
         for key in keys { cold.send(.put(PutRequest(key: key, value: "2"))) }
         cold.turn()
         // Then the first batch has but some of them
-        #expect(cold.replica.inFlight.count == 1)
+        #expect(cold.replica.pipeline.count == 1)
         #expect(cold.replica.backlog.count > 100)
         // And the second has the rest, for those pages came in no time: the system had them in memory
         #expect(!cold.replica.endTurn(now: Tick(milliseconds: cold.now + 1)))
         cold.turn()
-        #expect(cold.replica.inFlight.count == 2)
+        #expect(cold.replica.pipeline.count == 2)
         #expect(cold.replica.backlog.isEmpty)
         cold.settle()
         #expect(try cold.content().keys.values.allSatisfy { $0.version == 2 })
@@ -116,7 +116,7 @@ import TestSupport
                 return rig.send(.txn(TxnRequest(success: [put, .range(range)])))
             }
             rig.turn()
-            #expect(rig.replica.inFlight.count == 1)
+            #expect(rig.replica.pipeline.count == 1)
             #expect((10..<25).contains(rig.replica.backlog.count))
             rig.settle()
             #expect(rig.output.outcomes.map(\.ticket) == tickets)
@@ -358,7 +358,7 @@ import TestSupport
             _ = rig.ask(Self.puts(each, prefix: "k\(id)/", lease: id))
         }
         rig.turn(after: 5_000)
-        #expect(rig.replica.inFlight.count == 1)
+        #expect(rig.replica.pipeline.count == 1)
         rig.save()
         #expect(try rig.content().leases.count == 3)
         rig.settle()

@@ -479,7 +479,7 @@ import Transport
         let late = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: Int64(count))))
         rig.turn(after: 5_000)
         // Then the answer leaves with the second batch, which follows at once
-        #expect(rig.replica.inFlight.responseCounts == [0, 1])
+        #expect(rig.replica.pipeline.responseCounts == [0, 1])
         rig.settle()
         #expect(try Self.lease(rig.output.outcome(of: late)).ttl == 0)
         #expect(try rig.content().leases.isEmpty)

@@ -68,7 +68,7 @@ import TestSupport
         let root = Principal.user(Caller(name: AuthState.root, revision: 99))
         let put = rig.send(.put("a", "1"), by: root)
         rig.turn()
-        #expect(rig.replica.inFlight.count == 1)
+        #expect(rig.replica.pipeline.count == 1)
         rig.settle()
         #expect(rig.log.lastIndex == before + 1)
         let refused = Outcome.failure(EtcdError.userNameEmpty.status)

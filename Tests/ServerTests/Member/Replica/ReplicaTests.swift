@@ -65,11 +65,11 @@ import Transport
             rig.send(.put("k\(number)", "v"))
             rig.turn()
         }
-        #expect(rig.replica.inFlight.count == ReplicaLimits.batchesInFlightSoleVoterMax)
+        #expect(rig.replica.pipeline.count == ReplicaLimits.batchesInFlightSoleVoterMax)
         #expect(rig.replica.backlog.count == extra)
         rig.settle()
         #expect(rig.output.outcomes.count == ReplicaLimits.batchesInFlightSoleVoterMax + extra)
-        #expect(rig.replica.inFlight.isEmpty)
+        #expect(rig.replica.pipeline.isEmpty)
         #expect(
             try rig.content().revision
                 == Int64(1 + ReplicaLimits.batchesInFlightSoleVoterMax + extra))
@@ -83,11 +83,11 @@ import Transport
         }
         rig.turn()
         #expect(
-            rig.replica.inFlight.responseCounts == [ReplicaLimits.requestsPerBatchMax, 1])
+            rig.replica.pipeline.responseCounts == [ReplicaLimits.requestsPerBatchMax, 1])
         rig.settle()
         for _ in 0..<3 { rig.send(.put("k", "v"), byteCount: ReplicaLimits.bytesPerBatchMax / 2) }
         rig.turn()
-        #expect(rig.replica.inFlight.responseCounts == [2, 1])
+        #expect(rig.replica.pipeline.responseCounts == [2, 1])
     }
 
     @Test("queue: requests beyond the bound are refused at once, and earlier ones are executed")

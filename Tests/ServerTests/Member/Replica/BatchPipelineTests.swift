@@ -1,4 +1,4 @@
-// BatchesInFlightTests.swift: answers come out with the commit of their batch, and not before.
+// BatchPipelineTests.swift: answers come out with the commit of their batch, and not before.
 // Belongs here: the rule alone. Never here: batches of a replica (ReplicaBatchTests.swift).
 // Source: Architecture.md, "Invariants", 3.
 
@@ -8,7 +8,7 @@ import Testing
 
 @testable import Member
 
-@Suite struct BatchesInFlightTests {
+@Suite struct BatchPipelineTests {
     private static func batch(_ index: UInt64, term: UInt64 = 1, responses: Int = 1)
         -> ProposedBatch
     {
@@ -29,7 +29,7 @@ import Testing
 
     @Test("answers: they leave with the commit of their batch, the oldest first")
     func order() {
-        var batches = BatchesInFlight()
+        var batches = BatchPipeline()
         for index in [3, 4, 6] as [UInt64] { batches.add(Self.batch(index)) }
         #expect(batches.takeCommitted(through: 2)?.index == nil)
         #expect(batches.takeCommitted(through: 5)?.index == 3)
@@ -40,7 +40,7 @@ import Testing
 
     @Test("answers: one that rests on an entry leaves with the first batch that reaches it")
     func held() {
-        var batches = BatchesInFlight()
+        var batches = BatchPipeline()
         batches.add(Self.batch(3))
         batches.add(Self.batch(5))
         let areHeld = [4, 6].map { batches.hold([Self.response(100)], until: $0) }
@@ -54,7 +54,7 @@ import Testing
 
     @Test("window: two at once, and where others vote one more 20 ms after the last")
     func window() {
-        var batches = BatchesInFlight()
+        var batches = BatchPipeline()
         let begun = Tick(milliseconds: 100)
         batches.begin(now: begun)
         for index in 1...2 as ClosedRange<UInt64> {
@@ -72,7 +72,7 @@ import Testing
 
     @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
     func orphans() {
-        var batches = BatchesInFlight()
+        var batches = BatchPipeline()
         for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
         batches.orphan()
         #expect(batches.isEmpty && batches.takeCommitted(through: 9)?.index == nil)

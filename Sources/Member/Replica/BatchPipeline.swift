@@ -1,4 +1,4 @@
-// BatchesInFlight.swift: uncommitted batches, and the responses that wait for their commit.
+// BatchPipeline.swift: uncommitted batches, and the responses that wait for their commit.
 // Belongs here: which responses may be sent, and whether another batch may start. Never here: executing a batch
 // (Replica+Batch.swift), publishing it (Replica+Apply.swift).
 // Source: Architecture.md, "Invariants", 3. Invariant: responses are released only with their batch, oldest first.
@@ -63,7 +63,7 @@ struct ProposedBatch {
 }
 
 /// The proposed batches whose outcome is not yet known.
-struct BatchesInFlight {
+struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
     private var batches: [ProposedBatch] = []
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
