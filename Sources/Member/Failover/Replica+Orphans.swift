@@ -12,8 +12,7 @@ internal import Storage
 extension Replica {
     /// Keeps a local client's request until its response is sent, for a retry if this leader is deposed first.
     func keepForRetry(_ request: ReplicaRequest) {
-        guard !status.readsLocally, case .call(let ticket) = request.origin else { return }
-        begunCalls[ticket] = request
+        if !status.readsLocally { pipeline.keepForRetry(request) }
     }
 
     /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.
@@ -40,8 +39,9 @@ extension Replica {
 
     /// Requeues a request that had no effect for the current leader; rejects it if it was not kept for a retry.
     func retry(_ origin: RequestOrigin) {
-        guard case .call(let ticket) = origin, let request = begunCalls.removeValue(forKey: ticket)
-        else { return reject(origin, .leaderChanged) }
+        guard let request = pipeline.takeForRetry(origin) else {
+            return reject(origin, .leaderChanged)
+        }
         requeue(request)
     }
 }

@@ -1,7 +1,6 @@
-// BatchPipeline.swift: uncommitted batches, and the responses that wait for their commit.
+// BatchPipeline.swift: the state of a batch from its start until it is published, and the callers that wait for it.
 // Belongs here: which responses may be sent, and whether another batch may start. Never here: executing a batch
-// (Replica+Batch.swift), publishing it (Replica+Apply.swift).
-// Source: Architecture.md, "Invariants", 3. Invariant: responses are released only with their batch, oldest first.
+// (Replica+Batch.swift), publishing it (Replica+Apply.swift). Source: Architecture.md, "Invariants", 3.
 //
 //   add --> in flight --(its commit)----------------------------> takeCommitted --> responses
 //              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> responses, or retries
@@ -55,20 +54,33 @@ struct ProposedBatch {
     var expiries: [LeaseExpiry] = []
     /// The IDs of granted leases, whose TTL starts when the batch is published.
     var grants: [Int64] = []
-    /// The number of requests from this member's own clients.
-    var callCount = 0
-    /// The size of the pages that the batch changes.
+    /// The size of the changed pages, which is the memory that a follower needs to apply the batch.
     var pageBytes = 0
-    var responseBytes = 0
+    fileprivate(set) var callCount = 0
+    fileprivate(set) var responseBytes = 0
 }
 
-/// The proposed batches whose outcome is not yet known.
+/// The batches whose outcome is not yet known. The pipeline outlives a leadership term, as its orphans do.
+///
+/// Invariants:
+/// - The batches in flight are of the current term and in log order. Orphans never return to flight.
+/// - A response leaves once, with its batch: oldest first at the commit, or as an orphan, or when the replica stops.
+/// - A kept request is forgotten when its response is sent or it is taken for a retry, so it is never retried twice.
+/// - No range that is handed out for publishing ends inside a split batch.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
     private var batches: [ProposedBatch] = []
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
+    /// Local clients' requests that this member started as leader and has not responded to; never iterated.
+    private(set) var begunCalls: [CallTicket: ReplicaRequest] = [:]
+    /// The first committed entry of a batch whose last part is not committed yet.
+    private var firstHeldPart: LogIndex?
+    /// The pages for which a batch was executed again since the last one that succeeded.
+    private var repeatedPages: [UInt32] = []
     private(set) var lastBegun = Tick(milliseconds: 0)
+    /// How many milliseconds into its turn the open batch becomes overdue.
+    private(set) var deadline: UInt64 = 0
 
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }
@@ -78,8 +90,6 @@ struct BatchPipeline {
         return first.index...last.index
     }
     var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
-    /// The size of the changed pages, which is the memory that a follower needs to apply the batches.
-    var pageBytes: Int { batches.reduce(0) { $0 + $1.pageBytes } }
     var responseBytes: Int { batches.reduce(0) { $0 + $1.responseBytes } }
 
     /// The number of requests from this member's own clients.
@@ -103,8 +113,31 @@ struct BatchPipeline {
         return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
     }
 
+    /// Whether a member with this budget has memory for another batch besides the uncommitted ones.
+    func hasMemory(within budget: MemoryBudget) -> Bool {
+        byteCount < budget.inFlightBytes
+            && batches.reduce(0) { $0 + $1.pageBytes } < budget.batchPageBytes / 4
+            && responseBytes < budget.heldResponseBytes
+    }
+
+    // MARK: the open batch
+
     /// Records the start of a batch, whether or not it is proposed later.
     mutating func begin(now: Tick) { lastBegun = now }
+
+    mutating func restartDeadline(turnMilliseconds: UInt64) {
+        deadline = turnMilliseconds + ReplicaLimits.batchMillisecondsMax
+    }
+
+    /// Returns whether a batch that met a corrupt cached page may run again; once per page, so that the turn finishes.
+    mutating func allowRepeat(for page: UInt32) -> Bool {
+        guard !repeatedPages.contains(page) else { return false }
+        repeatedPages.append(page)
+        return true
+    }
+
+    /// Records that the open batch's transaction succeeded.
+    mutating func noteExecuted() { if !repeatedPages.isEmpty { repeatedPages = [] } }
 
     // MARK: responses
 
@@ -113,6 +146,7 @@ struct BatchPipeline {
             batches.last.map { $0.index < batch.index } ?? true,
             "batch \(batch.index) comes after \(batches.last?.index ?? 0)")
         batches.append(batch)
+        batches[count - 1].callCount = batch.responses.count(where: { $0.origin.isCall })
         batches[count - 1].responseBytes = batch.responses.reduce(0) { $0 + $1.byteCount }
     }
 
@@ -130,7 +164,31 @@ struct BatchPipeline {
         return batches.removeFirst()
     }
 
+    /// The entries that can be published; the parts of a split batch stay in Raft's memory until its last commits.
+    mutating func takeWholeBatches(_ committed: Range<LogIndex>, in node: RaftNode) -> Range<
+        LogIndex
+    >? {
+        let start = firstHeldPart ?? committed.lowerBound
+        var end = committed.upperBound
+        while end > start, node.entry(at: end.previous).isContinued { end = end.previous }
+        firstHeldPart = end < committed.upperBound ? end : nil
+        return end > start ? start..<end : nil
+    }
+
     // MARK: after losing leadership
+
+    /// Keeps a local client's request for `takeForRetry`; other members retry their own requests.
+    mutating func keepForRetry(_ request: ReplicaRequest) {
+        if case .call(let ticket) = request.origin { begunCalls[ticket] = request }
+    }
+
+    mutating func noteResponded(to ticket: CallTicket) {
+        if !begunCalls.isEmpty { begunCalls[ticket] = nil }
+    }
+
+    mutating func takeForRetry(_ origin: RequestOrigin) -> ReplicaRequest? {
+        if case .call(let ticket) = origin { begunCalls.removeValue(forKey: ticket) } else { nil }
+    }
 
     /// Turns all batches in flight into orphans when this member stops leading.
     mutating func orphan() {

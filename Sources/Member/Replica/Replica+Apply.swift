@@ -12,7 +12,9 @@ internal import Storage
 extension Replica {
     /// Makes committed entries visible.
     func publish(_ committed: Range<LogIndex>) throws(StorageError) {
-        guard !repair.isStalled, let range = takeWholeBatches(committed) else { return }
+        guard !repair.isStalled, let range = pipeline.takeWholeBatches(committed, in: node) else {
+            return
+        }
         var ownStart = range.upperBound
         if isLeading, let start = role.leadership?.termStart {
             ownStart = max(range.lowerBound, min(start, range.upperBound))
@@ -28,15 +30,6 @@ extension Replica {
         releaseForwarded()
         releaseReads()
         try perform(node.step(.applied(through: range.upperBound.previous)))
-    }
-
-    /// The entries that can be published; the parts of a split batch stay in Raft's memory until its last commits.
-    private func takeWholeBatches(_ committed: Range<LogIndex>) -> Range<LogIndex>? {
-        let start = firstHeldPart ?? committed.lowerBound
-        var end = committed.upperBound
-        while end > start, node.entry(at: end.previous).isContinued { end = end.previous }
-        firstHeldPart = end < committed.upperBound ? end : nil
-        return end > start ? start..<end : nil
     }
 
     /// Applies the entries of one batch to the tip; returns false if a corrupt page prevents that.

@@ -26,17 +26,9 @@ extension Replica {
         return isBlockedByReader || waitsForPageMemory()
     }
 
-    /// Whether the member with the smallest budget has memory for another batch besides the uncommitted ones.
-    private var hasMemoryInFlight: Bool {
-        pipeline.byteCount < capacity.budget.inFlightBytes
-            && pipeline.pageBytes < capacity.budget.batchPageBytes / 4
-            && pipeline.responseBytes < capacity.budget.heldResponseBytes
-    }
-
     /// Executes queued requests, as far as the window of uncommitted batches allows.
     func runBatches() throws(StorageError) {
-        while hasWindow,
-            hasMemoryInFlight,
+        while hasWindow, pipeline.hasMemory(within: capacity.budget),
             // A quorum may commit without this disk, so the log's queue needs its own limit.
             !saves.isFull, !isThrottled,
             let tip
@@ -153,7 +145,7 @@ extension Replica {
             return chunk.dropLast(rest.count)
         }
         backlog.putBack(rest)
-        if !repeatedPages.isEmpty { repeatedPages = [] }
+        pipeline.noteExecuted()
         let begun = chunk.dropLast(rest.count)
         if let payloads {
             // Keep the requests before proposing, because this member may lose leadership in that step.
@@ -169,7 +161,7 @@ extension Replica {
 
     private func restartDeadline(on tip: Tip) {
         tip.connection.isOverdue = false
-        batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
+        pipeline.restartDeadline(turnMilliseconds: output.turnMilliseconds.total)
     }
 
     /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
@@ -280,7 +272,7 @@ extension Replica {
                 changesMembers: executor.memberRegistry.hasChanged,
                 operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
-                callCount: responses.count(where: { $0.origin.isCall }), pageBytes: pageBytes))
+                pageBytes: pageBytes))
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.

@@ -161,7 +161,7 @@ extension Replica {
     func checkTurnDuration() {
         let duration = output.turnMilliseconds
         if duration.sinceSend >= ReplicaLimits.heartbeatGapMillisecondsMax { sendHeartbeats() }
-        if duration.total >= batchDeadline { pages.markOverdue() }
+        if duration.total >= pipeline.deadline { pages.markOverdue() }
     }
 
     /// Applies the rest of the log to the tip, because a new leader must build on every entry that may be committed.

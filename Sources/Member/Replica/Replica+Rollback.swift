@@ -42,10 +42,8 @@ extension Replica {
         guard case .store(let error) = failure else {
             preconditionFailure("a refused request got out of its batch: \(failure)")
         }
-        if case .changedInMemory(let page) = error, !repeatedPages.contains(page) {
-            // A cached page was corrupted in memory, so retry; the page is now reloaded from the file. Retry only once
-            // per page, or this turn might never finish.
-            repeatedPages.append(page)
+        if case .changedInMemory(let page) = error, pipeline.allowRepeat(for: page) {
+            // A cached page was corrupted in memory, so retry; the page is now reloaded from the file.
             output.report(.batchRepeated(error))
             return try retryInIsolation(requests, due)
         }

@@ -107,10 +107,7 @@ package final class Replica {
     var backlog = RequestQueue()
     /// Lists of leases, and of their keys, that this leader has yet to serve.
     var leaseLists = RequestQueue()
-    /// Batches that wait for their commit, with their responses.
     var pipeline = BatchPipeline()
-    /// The first committed entry of a batch whose last part is not committed yet.
-    var firstHeldPart: LogIndex?
     /// Unfinished log saves, and the messages that wait for them.
     var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestRequestedAt }
@@ -118,8 +115,6 @@ package final class Replica {
     var stallDetector = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
-    /// Local clients' requests that this member started as leader and has not responded to; never iterated.
-    var begunCalls: [CallTicket: ReplicaRequest] = [:]
     var publishedMembers: PublishedMembers
     /// Tracks logs that have lost acknowledged entries.
     var regression = LogRegression()
@@ -144,10 +139,6 @@ package final class Replica {
     var capacity: ClusterCapacity
     /// Whether writes have waited for page memory since the host last asked.
     var wantsCheckpoint = false
-    /// How many milliseconds into its turn the open batch becomes overdue.
-    var batchDeadline: UInt64 = 0
-    /// The pages for which a batch was executed again since the last one that succeeded.
-    var repeatedPages: [UInt32] = []
     /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
     var revisionClock: RevisionClock
     /// Warns when usage approaches the quota.
@@ -394,7 +385,7 @@ package final class Replica {
         checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):
-            if !begunCalls.isEmpty { begunCalls[ticket] = nil }
+            pipeline.noteResponded(to: ticket)
             switch droppingIfOverBudget(outcome, on: Int(ticket.loop)) {
             case .message(let bytes): output.post(.response(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))

@@ -70,6 +70,15 @@ import Testing
         #expect(!batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == nil)
     }
 
+    @Test("a batch runs again once for each corrupt page, until a batch succeeds")
+    func repeats() {
+        var pipeline = BatchPipeline()
+        let areAllowed = [7, 8, 7].map { pipeline.allowRepeat(for: $0) }
+        pipeline.noteExecuted()
+        let isAllowedAgain = pipeline.allowRepeat(for: 7)
+        #expect(areAllowed == [true, true, false] && isAllowedAgain)
+    }
+
     @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
     func orphans() {
         var batches = BatchPipeline()
