@@ -9,6 +9,9 @@ internal import Raft
 internal import Storage
 
 extension Replica {
+    /// The payloads of a batch's log entries, and their total size.
+    private typealias EncodedBatch = (payloads: [[UInt8]], byteCount: Int)
+
     /// Whether the limit on uncommitted batches allows another batch.
     var hasWindow: Bool { pipeline.hasWindow(isSoleVoter: status.readsLocally, now: now) }
 
@@ -34,7 +37,7 @@ extension Replica {
             let tip
         {
             let isIsolated = isIsolating
-            let chunk = takeBatchRequests(for: tip.executor)
+            let (chunk, byteCount) = takeBatchRequests(for: tip.executor)
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.preparedBytesMin) else {
                 // Even deletions must be written to the log first, and it has no space left.
@@ -57,9 +60,7 @@ extension Replica {
             pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             let executed = try runBatch(chunk, due, on: tip)
-            let wasHeavy =
-                tip.executor.isBatchFull
-                || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
+            let wasHeavy = tip.executor.isBatchFull || byteCount >= capacity.budget.batchBytes
             if wasHeavy, !isIsolating {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
@@ -86,9 +87,13 @@ extension Replica {
     }
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
-    private func takeBatchRequests(for executor: Executor) -> ArraySlice<ReplicaRequest> {
+    private func takeBatchRequests(for executor: Executor) -> (
+        ArraySlice<ReplicaRequest>, byteCount: Int
+    ) {
         while true {
-            if mayChangeMembers, let change = role.leadership?.takePostponed() { return [change] }
+            if mayChangeMembers, let change = role.leadership?.takePostponed() {
+                return ([change], change.byteCount)
+            }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
             role.leadership?.noteTaken(1)
@@ -97,16 +102,11 @@ extension Replica {
             // Set the change aside, so that other requests do not wait behind it.
             if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
         }
-        var count = 0
-        var bytes = 0
-        let last = min(backlog.count, isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax)
-        while count < last, bytes < capacity.budget.batchBytes {
-            guard !backlog[count].body.kind.changesMembers else { break }
-            bytes += backlog[count].byteCount
-            count += 1
-        }
-        role.leadership?.noteTaken(max(count, 1))
-        return backlog.take(count)
+        let (requests, byteCount) = backlog.takeBatch(
+            countMax: isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax,
+            bytesMax: capacity.budget.batchBytes)
+        role.leadership?.noteTaken(max(requests.count, 1))
+        return (requests, byteCount)
     }
 
     /// Whether the next request must execute in its own batch.
@@ -127,7 +127,7 @@ extension Replica {
         var responses: [ProposedBatch.Response] = []
         responses.reserveCapacity(chunk.count)
         var rest = chunk
-        let payloads: [[UInt8]]?
+        let encoded: EncodedBatch?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
             restartDeadline(on: tip)
@@ -139,7 +139,7 @@ extension Replica {
             if !due.isEmpty { restartDeadline(on: tip) }
             try background.run(due, on: executor, responses: &responses, output: output)
             if wasOverdue { tip.connection.isOverdue = true }
-            payloads = try storing { () throws(StorageError) in try commit(tip) }
+            encoded = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
             try abandonBatch(chunk, begun: chunk.count - rest.count, due, responses, after: error)
             return chunk.dropLast(rest.count)
@@ -147,10 +147,10 @@ extension Replica {
         backlog.putBack(rest)
         pipeline.noteExecuted()
         let begun = chunk.dropLast(rest.count)
-        if let payloads {
+        if let encoded {
             // Keep the requests before proposing, because this member may lose leadership in that step.
             begun.forEach(keepForRetry)
-            let isTaken = try propose(payloads, responses, from: executor)
+            let isTaken = try propose(encoded, responses, from: executor)
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
         } else {
             status.counts.add(executor.takeOperations())
@@ -165,7 +165,7 @@ extension Replica {
     }
 
     /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
-    private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
+    private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
         let first = pages.tipState.header.revision + 1
         if let reading = settings.readClocks?() {
@@ -206,7 +206,7 @@ extension Replica {
             try diskSpace.hasSpaceForBatch(
                 of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
         else { throw .disk(.full(path: "log")) }
-        return payloads
+        return (payloads, byteCount)
     }
 
     private func run(
@@ -250,8 +250,9 @@ extension Replica {
     ///
     /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted entries.
     private func propose(
-        _ payloads: [[UInt8]], _ responses: [ProposedBatch.Response], from executor: Executor
+        _ encoded: EncodedBatch, _ responses: [ProposedBatch.Response], from executor: Executor
     ) throws(StorageError) -> Bool {
+        let (payloads, byteCount) = encoded
         let effects =
             executor.memberRegistry.hasChanged
             ? proposeMembers(payloads[0], executor.members) : node.step(.propose(payloads))
@@ -266,8 +267,7 @@ extension Replica {
         issueReceipts(of: node.last, responses: responses)
         pipeline.add(
             ProposedBatch(
-                index: last, term: first.term.rawValue,
-                byteCount: payloads.reduce(0) { $0 + $1.count }, responses: responses,
+                index: last, term: first.term.rawValue, byteCount: byteCount, responses: responses,
                 events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.memberRegistry.hasChanged,
                 operations: executor.takeOperations(),

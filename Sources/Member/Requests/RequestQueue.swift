@@ -114,9 +114,6 @@ struct RequestQueue {
     var isEmpty: Bool { start == items.count }
     var first: ReplicaRequest? { isEmpty ? nil : items[start] }
 
-    /// The request at an offset from the front.
-    subscript(index: Int) -> ReplicaRequest { items[start + index] }
-
     mutating func append(_ request: ReplicaRequest) {
         items.append(request)
         note(request)
@@ -156,6 +153,19 @@ struct RequestQueue {
         start += count
         compact()
         return taken
+    }
+
+    /// Takes requests until a limit is reached or a membership change is next; also returns their size.
+    mutating func takeBatch(countMax: Int, bytesMax: Int) -> (
+        ArraySlice<ReplicaRequest>, byteCount: Int
+    ) {
+        var (end, bytes) = (start, 0)
+        let last = start + min(count, countMax)
+        while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers {
+            bytes += items[end].byteCount
+            end += 1
+        }
+        return (take(end - start), bytes)
     }
 
     /// Inserts requests at the front.
