@@ -12,15 +12,17 @@ struct BatchParts {
     /// The parts of a batch whose last entry has not arrived yet.
     private(set) var held: [Entry] = []
 
-    /// The entries to apply now, ending with `entry`; none if the batch continues.
-    mutating func add(_ entry: Entry) -> [Entry] {
+    /// Returns the earlier parts to apply before `entry`, usually none; nil if the batch continues after `entry`.
+    mutating func add(_ entry: Entry) -> [Entry]? {
         var isAbandoned = held.last.map { $0.id.term != entry.id.term } ?? false
         #if SIMULATION
             if ServerBug.abandonedPartsApplied.isPlanted { isAbandoned = false }
         #endif
         if isAbandoned { held = [] }
-        held.append(entry)
-        guard !entry.isContinued else { return [] }
+        guard !entry.isContinued else {
+            held.append(entry)
+            return nil
+        }
         defer { held = [] }
         return held
     }

@@ -33,10 +33,11 @@ extension Replica {
     }
 
     /// Applies the entries of one batch to the tip; returns false if a corrupt page prevents that.
-    func apply(batch entries: [Entry]) throws(StorageError) -> Bool {
-        for entry in entries {
-            guard try applyUnlessCorrupt(entry) else { return false }
-            if entries.count > 1 { sendHeartbeats() }
+    func applyBatch(endingWith entry: Entry, after parts: [Entry]) throws(StorageError) -> Bool {
+        guard !parts.isEmpty else { return try applyUnlessCorrupt(entry) }
+        for part in parts + [entry] {
+            guard try applyUnlessCorrupt(part) else { return false }
+            sendHeartbeats()
         }
         return true
     }
@@ -52,8 +53,8 @@ extension Replica {
         let isWatched = publication.isWatched
         var parts = BatchParts()
         for entry in node.entries(in: range) {
-            guard try apply(batch: parts.add(entry)) else { return }
-            if entry.isContinued { continue }
+            guard let earlier = parts.add(entry) else { continue }
+            guard try applyBatch(endingWith: entry, after: earlier) else { return }
             last = entry.id
             changesMembers = changesMembers || entry.kind == .membership
             // With watches, publish each entry separately: the next entry may compact the events of this one.

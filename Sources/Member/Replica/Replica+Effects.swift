@@ -172,7 +172,8 @@ extension Replica {
         guard first <= node.last.index else { return true }
         var parts = BatchParts()
         for entry in node.entries(in: first..<node.last.index.next) {
-            guard try apply(batch: parts.add(entry)) else { return false }
+            guard let earlier = parts.add(entry) else { continue }
+            guard try applyBatch(endingWith: entry, after: earlier) else { return false }
         }
         return true
     }

@@ -112,7 +112,7 @@ package struct OpenedStore {
     /// Only for offline commands on the sole surviving member.
     package func applyRest() throws(StorageError) -> Int {
         var parts = BatchParts()
-        for entry in entries { try Self.publish(parts.add(entry), on: pages) }
+        for entry in entries { try Self.publish(entry, &parts, on: pages) }
         return entries.count
     }
 
@@ -128,7 +128,7 @@ package struct OpenedStore {
         while next <= last {
             for entry in try part(of: log, from: next, through: last) {
                 do throws(StorageError) {
-                    try publish(parts.add(Entry(entry)), on: pages)
+                    try publish(Entry(entry), &parts, on: pages)
                 } catch {
                     // Fail while recovering: pages torn by an interrupted checkpoint must never become visible.
                     guard Corruption(error) != nil, !pages.isRecovering else { throw error }
@@ -141,10 +141,13 @@ package struct OpenedStore {
         return true
     }
 
-    private static func publish(_ batch: [Entry], on pages: PageStore) throws(StorageError) {
-        guard let last = batch.last?.id else { return }
-        for entry in batch { try pages.apply(entry) }
-        pages.publish(through: last.index.rawValue, term: last.term.rawValue)
+    private static func publish(_ entry: Entry, _ parts: inout BatchParts, on pages: PageStore)
+        throws(StorageError)
+    {
+        guard let earlier = parts.add(entry) else { return }
+        for part in earlier { try pages.apply(part) }
+        try pages.apply(entry)
+        pages.publish(through: entry.id.index.rawValue, term: entry.id.term.rawValue)
     }
 
     private static func read(

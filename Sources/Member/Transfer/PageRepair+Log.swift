@@ -39,7 +39,10 @@ extension PageRepair {
                 let found = try log.entries(
                     from: next, through: due.upperBound, maxBytes: Self.readBytes)
             {
-                for entry in found { try replay(parts.add(Entry(entry))) }
+                for stored in found {
+                    let entry = try Entry(stored)
+                    if let earlier = parts.add(entry) { try replay(earlier + [entry]) }
+                }
                 next += UInt64(found.count)
             }
             // The last held entry changed a checkpointed page, so its batch is known to be complete.
