@@ -1,6 +1,6 @@
 // Replica+Forward.swift: forwards requests from followers to the leader.
-// Belongs here: both sides of forwarding. Never here: connections and encoding (PeerNetwork.swift, Cluster/).
-// Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
+// Belongs here: the order of steps on both sides. Never here: the follower's state (ForwardTable.swift), connections
+// and encoding (PeerNetwork.swift, Cluster/). Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
 //
 //   follower: backlog --(leader known)--> sent -response-> held ---(applied)--> call
 //                ^                         |  \--receipt in the log-----------> call
@@ -24,36 +24,11 @@ extension Replica {
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
-        forwards.setTarget(to: leader.rawValue)
-        forwards.windowBytes = capacity.budget.forwardWindowBytes
-        var requests: [ForwardedRequest] = []
-        func send(_ request: ReplicaRequest, bypassesWindow: Bool = false) {
-            guard request.expires > now else { return drop(request) }
-            var request = request
-            request.sent = SenderState(term: node.term.rawValue)
-            var forwarded = forwards.add(
-                request, leader: leader.rawValue, bypassesWindow: bypassesWindow)
-            forwarded.sent = SenderState(
-                term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToReport(node) : 0
-            )
-            requests.append(forwarded)
-        }
-        while let next = backlog.first, forwards.admits(next) {
-            _ = backlog.popFirst()
-            send(next)
-        }
-        // High-priority and light requests overtake those that wait for the forwarding window.
-        _ = backlog.takePriority { next in
-            guard forwards.admits(next, bypassesWindow: next.isLight) else { return false }
-            send(next, bypassesWindow: next.isLight)
-            #if SIMULATION
-                if ServerBug.passingRequestRepeated.isPlanted { return false }
-            #endif
-            return true
-        }
-        guard !requests.isEmpty else { return }
-        forwards.endFrame(now: now)
-        output.forward(requests, to: leader.rawValue)
+        forwards.setTarget(to: leader.rawValue, windowBytes: capacity.budget.forwardWindowBytes)
+        let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
+        let (frame, expired) = forwards.takeFrame(from: &backlog, heard: heard, now: now)
+        expired.forEach(drop)
+        if !frame.isEmpty { output.forward(frame, to: leader.rawValue) }
     }
 
     private func dropExpired() {
@@ -117,7 +92,6 @@ extension Replica {
     /// - Parameter checksTerm: whether that member's release refuses requests that were sent in another term.
     package func forwardReady(to member: UInt64, checksTerm: Bool) {
         forwards.connected(to: member, checksTerm: checksTerm)
-        forwards.resume()
     }
 
     /// Handles the leader's response to a forwarded request.
@@ -130,33 +104,16 @@ extension Replica {
                         .heard(ReadRound(response.sent.round), in: Term(response.sent.term))))
             }
         }
-        if case .failure(let status) = response.content,
-            status == EtcdError.timeoutLeaderFailure.status
-        {
-            return forwards.leaderFailed(response.sequence, now: now)
-        }
-        guard let request = forwards.take(response.sequence) else { return }
-        #if SIMULATION
-            if ServerBug.answerDropped.isPlanted, response.sequence % 50 == 0 { return }
-        #endif
-        if request.isFence {
-            forwards.fenced(by: response, in: request.sent.term)
-            return resendFenced()
-        }
-        if case .notTaken = response.content { return requeueAfterRefusal(request) }
-        // The request's term proved leadership only at the time of sending. If the term has changed since, the next
-        // leader may have revoked the lease before this response arrived, so ask that leader.
-        guard !request.body.kind.isLeaseQuery || request.sent.term == node.term.rawValue else {
-            return requeue(request)
-        }
-        if response.index <= status.applied {
-            deliver(response.content, to: request.origin, dependingOn: response.index)
-        } else if request.body.isKeepAlive, response.renewsLease {
-            deliver(response.content, to: request.origin)
-        } else {
-            forwards.hold(
-                forwards.heldBytes > settings.memory.queuedResponseBytes
-                    ? ForwardFrames.droppingIfLarge(response) : response, to: request)
+        let step = forwards.receive(
+            response, term: node.term, applied: status.applied,
+            heldBytesMax: settings.memory.queuedResponseBytes, now: now)
+        switch step {
+        case .deliver(let origin, let index):
+            deliver(response.content, to: origin, dependingOn: index)
+        case .requeue(let request): requeue(request)
+        case .requeueRefused(let request): requeueAfterRefusal(request)
+        case .resendFenced: resendFenced()
+        case nil: break
         }
     }
 
@@ -244,22 +201,5 @@ extension Replica {
             }
         }
         backlog.fill(with: kept)
-    }
-}
-
-extension ForwardedResponse {
-    /// Whether this keepalive response has a positive TTL.
-    fileprivate var renewsLease: Bool {
-        guard case .message(let bytes) = content else { return false }
-        var reader = ProtoReader(bytes)
-        do throws(WireError) {
-            while let field = try reader.nextField() {
-                if field.number == 3 { return try reader.int64(field) > 0 }
-                try reader.skip(field)
-            }
-        } catch {
-            // A malformed response from a peer is treated as no renewal; holding it back is harmless.
-        }
-        return false
     }
 }

@@ -1,13 +1,27 @@
 // ForwardTable.swift: requests that this member has forwarded to a leader.
-// Belongs here: sequence numbers, waiting callers, responses that are ahead of the local state. Never here: sending.
-// Invariant: a request stays in the table from when it is sent until its outcome is known or can no longer be learned.
+// Belongs here: sequence numbers, frames, flow control, responses and when to deliver them. Never here: sending.
 
+internal import Calls
 internal import DequeModule
 internal import Etcd
 internal import Raft
 
 /// The forwarded requests whose outcome has not been delivered yet.
+///
+/// Invariants:
+/// - A request stays in the table from when it is sent until its outcome is known or can no longer be learned.
+/// - A request leaves the table once, and its sequence is never reused, so a late response matches nothing.
+/// - A write is handed back for resending only if the leader refused it, it was never sent, or the log lacks it.
+/// - A response is held until its index is applied locally, unless it renews a lease.
 struct ForwardTable {
+    /// The replica's next step after a response from the leader.
+    enum Step {
+        case deliver(to: RequestOrigin, dependingOn: UInt64)
+        case requeue(ReplicaRequest)
+        case requeueRefused(ReplicaRequest)
+        case resendFenced
+    }
+
     private struct Sent {
         let request: ReplicaRequest
         let sequence: UInt64
@@ -42,9 +56,9 @@ struct ForwardTable {
     private var first: UInt64
     /// Responses whose log index this member has not applied yet.
     private var heldResponses: [HeldResponse] = []
-    private(set) var heldBytes = 0
+    private var heldBytes = 0
     /// The flow-control window: the maximum bytes of requests that await a response.
-    var windowBytes = ReplicaLimits.forwardedUnacknowledgedBytesMax
+    private var windowBytes = ReplicaLimits.forwardedUnacknowledgedBytesMax
     private(set) var count = 0
     private var traceableCount = 0
     private var bypassCount = 0
@@ -90,19 +104,42 @@ struct ForwardTable {
         return count < ReplicaLimits.forwardedFramesMax
     }
 
-    /// Returns the read round to acknowledge with the next frame; 0 if it is already acknowledged.
-    mutating func roundToReport(_ node: RaftNode) -> UInt64 {
-        let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
-        guard heard != lastReported else { return 0 }
-        lastReported = heard
-        return heard.round
-    }
-
-    /// Closes a frame with the requests that were added since the previous frame.
-    mutating func endFrame(now: Tick) {
-        let timeout = ReplicaLimits.forwardedFrameTimeoutMilliseconds
-        unacknowledgedFrames.removeAll { now.since($0.sent) >= timeout }
-        unacknowledgedFrames.append((first + UInt64(sent.count) - 1, now))
+    /// Moves the requests that the window admits from the backlog into a frame for the target, except expired ones.
+    ///
+    /// - Parameter heard: the current term and its newest read round, which one request acknowledges, once.
+    mutating func takeFrame(from backlog: inout RequestQueue, heard: SenderState, now: Tick) -> (
+        frame: [ForwardedRequest], expired: [ReplicaRequest]
+    ) {
+        var frame: [ForwardedRequest] = []
+        var expired: [ReplicaRequest] = []
+        func send(_ request: ReplicaRequest, bypassesWindow: Bool = false) {
+            guard request.expires > now else { return expired.append(request) }
+            var request = request
+            request.sent = SenderState(term: heard.term)
+            var forwarded = add(request, leader: target.leader, bypassesWindow: bypassesWindow)
+            forwarded.sent = heard == lastReported ? request.sent : heard
+            lastReported = heard
+            frame.append(forwarded)
+        }
+        while let next = backlog.first, admits(next) {
+            _ = backlog.popFirst()
+            send(next)
+        }
+        // High-priority and light requests overtake those that wait for the forwarding window.
+        _ = backlog.takePriority { next in
+            guard admits(next, bypassesWindow: next.isLight) else { return false }
+            send(next, bypassesWindow: next.isLight)
+            #if SIMULATION
+                if ServerBug.passingRequestRepeated.isPlanted { return false }
+            #endif
+            return true
+        }
+        if !frame.isEmpty {
+            let timeout = ReplicaLimits.forwardedFrameTimeoutMilliseconds
+            unacknowledgedFrames.removeAll { now.since($0.sent) >= timeout }
+            unacknowledgedFrames.append((first + UInt64(sent.count) - 1, now))
+        }
+        return (frame, expired)
     }
 
     /// Returns whether one more request may be sent.
@@ -127,7 +164,8 @@ struct ForwardTable {
     }
 
     /// Sets the current leader, so that requests pending at a former leader no longer occupy the window.
-    mutating func setTarget(to leader: UInt64) {
+    mutating func setTarget(to leader: UInt64, windowBytes: Int) {
+        self.windowBytes = windowBytes
         guard leader != target.leader else { return }
         let requests = sent.compactMap { $0 }.filter { $0.leader == leader }
         target = (leader, requests.count, requests.reduce(0) { $0 + $1.windowBytes })
@@ -159,8 +197,9 @@ struct ForwardTable {
             needsTermCheck: isTraceable)
     }
 
-    /// Records whether the peer on a new connection refuses requests from other terms.
+    /// Records whether the peer on a new connection refuses requests from other terms, and ends a pause.
     mutating func connected(to member: UInt64, checksTerm: Bool) {
+        resume()
         termCheckers.removeAll { $0 == member }
         if checksTerm { termCheckers.append(member) }
     }
@@ -197,6 +236,47 @@ struct ForwardTable {
         takeSent { $0.leader != leader && $0.request.body.kind.isLeaseQuery }
     }
 
+    /// Matches the leader's response with its request; returns nil if there is nothing to do yet.
+    ///
+    /// - Parameter heldBytesMax: the size of held responses above which a large one is replaced with an error.
+    mutating func receive(
+        _ response: ForwardedResponse, term: Term, applied: UInt64, heldBytesMax: Int, now: Tick
+    ) -> Step? {
+        if case .failure(let status) = response.content,
+            status == EtcdError.timeoutLeaderFailure.status
+        {
+            update(response.sequence) { $0.pendingFailure = (.timeoutLeaderFailure, now) }
+            return nil
+        }
+        guard let request = take(response.sequence) else { return nil }
+        #if SIMULATION
+            if ServerBug.answerDropped.isPlanted, response.sequence % 50 == 0 { return nil }
+        #endif
+        if request.isFence {
+            // Keep the first fence, so that a lagging member does not wait for ever newer ones.
+            if fence == nil, case .message = response.content {
+                fence = (response.sequence, request.sent.term, response.index)
+            }
+            return .resendFenced
+        }
+        if case .notTaken = response.content { return .requeueRefused(request) }
+        // The request's term proved leadership only at the time of sending. If the term has changed since, the next
+        // leader may have revoked the lease before this response arrived, so ask that leader.
+        guard !request.body.kind.isLeaseQuery || request.sent.term == term.rawValue else {
+            return .requeue(request)
+        }
+        if response.index <= applied {
+            return .deliver(to: request.origin, dependingOn: response.index)
+        }
+        if request.body.isKeepAlive, response.renewsLease {
+            return .deliver(to: request.origin, dependingOn: 0)
+        }
+        hold(
+            heldBytes > heldBytesMax ? ForwardFrames.droppingIfLarge(response) : response,
+            to: request)
+        return nil
+    }
+
     // MARK: requests whose response may never come
 
     /// Records a leader change; former leaders have until `end` to respond.
@@ -212,11 +292,6 @@ struct ForwardTable {
         update { if $0.leader == member { $0.pendingFailure = (.timeoutConnectionLost, now) } }
     }
 
-    /// Records that a leader reported the outcome of a request as unknown.
-    mutating func leaderFailed(_ sequence: UInt64, now: Tick) {
-        update(sequence) { $0.pendingFailure = (.timeoutLeaderFailure, now) }
-    }
-
     /// Returns whether requests of a term need a fence now; if so, the next fence is not due before `end`.
     mutating func beginFence(in term: UInt64, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFence,
@@ -224,14 +299,6 @@ struct ForwardTable {
         else { return false }
         nextFence = end
         return true
-    }
-
-    /// Records the leader's response to a fence that was sent in `term`.
-    mutating func fenced(by response: ForwardedResponse, in term: UInt64) {
-        // Keep the first fence, so that a lagging member does not wait for ever newer ones.
-        if fence == nil, case .message = response.content {
-            fence = (response.sequence, term, response.index)
-        }
     }
 
     /// Takes the lost requests that preceded a fence, once its index is applied; they are known to have had no effect.
@@ -364,5 +431,22 @@ enum StartNumber {
     /// Returns whether `number` was issued before `other` during the same start.
     static func isEarlier(_ number: UInt64, than other: UInt64) -> Bool {
         number < other && other - number < 1 << 31
+    }
+}
+
+extension ForwardedResponse {
+    /// Whether this keepalive response has a positive TTL.
+    fileprivate var renewsLease: Bool {
+        guard case .message(let bytes) = content else { return false }
+        var reader = ProtoReader(bytes)
+        do throws(WireError) {
+            while let field = try reader.nextField() {
+                if field.number == 3 { return try reader.int64(field) > 0 }
+                try reader.skip(field)
+            }
+        } catch {
+            // A malformed response from a peer is treated as no renewal; holding it back is harmless.
+        }
+        return false
     }
 }

@@ -143,7 +143,7 @@ import Testing
     @Test("light requests are forwarded although a burst has filled the window")
     func window() throws {
         var table = ForwardTable(seed: 1)
-        table.setTarget(to: 1)
+        table.setTarget(to: 1, windowBytes: ReplicaLimits.forwardedUnacknowledgedBytesMax)
         let (burst, light) = (Self.put(1, isBurst: true), Self.put(1))
         let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
         #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
@@ -160,8 +160,7 @@ import Testing
     @Test("light requests that pass do not keep a large one out")
     func largeRequest() {
         var table = ForwardTable(seed: 1)
-        table.setTarget(to: 1)
-        table.windowBytes = 1 << 20
+        table.setTarget(to: 1, windowBytes: 1 << 20)
         for _ in 0..<64 { _ = table.add(Self.put(16_000), leader: 1, bypassesWindow: true) }
         #expect(table.admits(Self.put(1_000_000)))
     }

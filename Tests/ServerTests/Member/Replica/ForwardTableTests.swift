@@ -21,7 +21,7 @@ import Testing
     private static func fill(
         _ table: inout ForwardTable, leader: UInt64, with request: ReplicaRequest = Self.quarter
     ) -> [UInt64] {
-        table.setTarget(to: leader)
+        table.setTarget(to: leader, windowBytes: Self.bytesMax)
         var sequences: [UInt64] = []
         while table.admits(request) {
             sequences.append(table.add(request, leader: leader).sequence)
@@ -41,6 +41,20 @@ import Testing
         #expect(table.admits(keepAlive))
         #expect(table.take(sequences[0]) != nil)
         #expect(table.admits(Self.quarter))
+    }
+
+    @Test("forwarding: a frame omits expired requests, and acknowledges a read round once")
+    func frame() {
+        var table = ForwardTable(seed: 1)
+        table.setTarget(to: 1, windowBytes: Self.bytesMax)
+        var late = Self.quarter
+        late.expires = Tick(milliseconds: 5)
+        var backlog = RequestQueue()
+        backlog.fill(with: [late] + Array(repeating: Self.quarter, count: 5))
+        let (frame, expired) = table.takeFrame(
+            from: &backlog, heard: SenderState(term: 2, round: 7), now: late.expires)
+        #expect(frame.map(\.sent.round) == [7, 0, 0, 0])
+        #expect(expired.count == 1 && backlog.count == 1)
     }
 
     @Test("forwarding: the leader learns which requests are of connections with little waiting")
@@ -98,9 +112,9 @@ import Testing
         let former = Self.fill(&table, leader: 1)
         let next = Self.fill(&table, leader: 2)
         #expect(former.count == 4 && next.count == 4)
-        table.setTarget(to: 1)
+        table.setTarget(to: 1, windowBytes: Self.bytesMax)
         #expect(!table.admits(Self.quarter), "it leads again, and has not answered yet")
-        table.setTarget(to: 2)
+        table.setTarget(to: 2, windowBytes: Self.bytesMax)
         #expect(table.takeAll(sentTo: 1).count == 4)
         #expect(!table.admits(Self.quarter), "those were not counted")
     }
