@@ -1,6 +1,7 @@
 // BatchPipeline.swift: the state of a batch from its start until it is published, and the callers that wait for it.
 // Belongs here: which responses may be sent, and whether another batch may start. Never here: executing a batch
-// (Replica+Batch.swift), publishing it (Replica+Apply.swift). Source: Architecture.md, "Invariants", 3.
+// (Replica+Batch.swift), publishing it (Replica+Apply.swift).
+// Source: Architecture.md, "Invariants", 3.
 //
 //   add --> in flight --(its commit)----------------------------> takeCommitted --> responses
 //              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> responses, or retries
@@ -65,7 +66,7 @@ struct ProposedBatch {
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. Orphans never return to flight.
 /// - A response leaves once, with its batch: oldest first at the commit, or as an orphan, or when the replica stops.
-/// - A kept request is forgotten when its response is sent or it is taken for a retry, so it is never retried twice.
+/// - A kept request is forgotten when its response is sent or it is taken for a retry, so one attempt yields one retry.
 /// - No range that is handed out for publishing ends inside a split batch.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
@@ -165,9 +166,9 @@ struct BatchPipeline {
     }
 
     /// The entries that can be published; the parts of a split batch stay in Raft's memory until its last commits.
-    mutating func takeWholeBatches(_ committed: Range<LogIndex>, in node: RaftNode) -> Range<
-        LogIndex
-    >? {
+    mutating func takeWholeBatches(
+        _ committed: Range<LogIndex>, in node: RaftNode
+    ) -> Range<LogIndex>? {
         let start = firstHeldPart ?? committed.lowerBound
         var end = committed.upperBound
         while end > start, node.entry(at: end.previous).isContinued { end = end.previous }

@@ -87,9 +87,7 @@ extension Replica {
     }
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
-    private func takeBatchRequests(for executor: Executor) -> (
-        ArraySlice<ReplicaRequest>, byteCount: Int
-    ) {
+    private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
         while true {
             if mayChangeMembers, let change = role.leadership?.takePostponed() {
                 return ([change], change.byteCount)
@@ -102,11 +100,11 @@ extension Replica {
             // Set the change aside, so that other requests do not wait behind it.
             if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
         }
-        let (requests, byteCount) = backlog.takeBatch(
+        let batch = backlog.takeBatch(
             countMax: isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax,
             bytesMax: capacity.budget.batchBytes)
-        role.leadership?.noteTaken(max(requests.count, 1))
-        return (requests, byteCount)
+        role.leadership?.noteTaken(max(batch.requests.count, 1))
+        return batch
     }
 
     /// Whether the next request must execute in its own batch.

@@ -1,14 +1,12 @@
 // Replica+Forward.swift: forwards requests from followers to the leader.
 // Belongs here: the order of steps on both sides. Never here: the follower's state (ForwardTable.swift), connections
-// and encoding (PeerNetwork.swift, Cluster/). Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
+// and encoding (PeerNetwork.swift, Cluster/).
+// Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
 //
 //   follower: backlog --(leader known)--> sent -response-> held ---(applied)--> call
 //                ^                         |  \--receipt in the log-----------> call
 //                '-- not taken, or not ----'  \--outcome stays unknown--------> call fails
 //                    in the log
-//
-// A response is held until its index is applied locally. A successful keepalive is exempt, because it does not depend
-// on local state. A "lease not found" response is held, so that the client cannot then read the lease's keys here.
 //
 // A request with an unknown outcome is never resent, as it may have executed; lease queries are, being idempotent.
 

@@ -12,7 +12,8 @@ internal import Raft
 /// - A request stays in the table from when it is sent until its outcome is known or can no longer be learned.
 /// - A request leaves the table once, and its sequence is never reused, so a late response matches nothing.
 /// - A write is handed back for resending only if the leader refused it, it was never sent, or the log lacks it.
-/// - A response is held until its index is applied locally, unless it renews a lease.
+/// - A response is held until its index is applied locally, unless it renews a lease, which does not depend on local
+///   state. A "lease not found" response is held, so that the client cannot then read the lease's keys here.
 struct ForwardTable {
     /// The replica's next step after a response from the leader.
     enum Step {
@@ -107,9 +108,9 @@ struct ForwardTable {
     /// Moves the requests that the window admits from the backlog into a frame for the target, except expired ones.
     ///
     /// - Parameter heard: the current term and its newest read round, which one request acknowledges, once.
-    mutating func takeFrame(from backlog: inout RequestQueue, heard: SenderState, now: Tick) -> (
-        frame: [ForwardedRequest], expired: [ReplicaRequest]
-    ) {
+    mutating func takeFrame(
+        from backlog: inout RequestQueue, heard: SenderState, now: Tick
+    ) -> (frame: [ForwardedRequest], expired: [ReplicaRequest]) {
         var frame: [ForwardedRequest] = []
         var expired: [ReplicaRequest] = []
         func send(_ request: ReplicaRequest, bypassesWindow: Bool = false) {

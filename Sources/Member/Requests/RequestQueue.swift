@@ -98,6 +98,8 @@ extension ReplicaRequest.Body {
 ///
 /// It uses an array rather than a `Deque`, so that a turn's input and a batch's requests move without copying.
 struct RequestQueue {
+    typealias Batch = (requests: ArraySlice<ReplicaRequest>, byteCount: Int)
+
     private var items: [ReplicaRequest] = []
     private var start = 0
     private(set) var byteCount = 0
@@ -155,10 +157,8 @@ struct RequestQueue {
         return taken
     }
 
-    /// Takes requests until a limit is reached or a membership change is next; also returns their size.
-    mutating func takeBatch(countMax: Int, bytesMax: Int) -> (
-        ArraySlice<ReplicaRequest>, byteCount: Int
-    ) {
+    /// Takes requests until a limit is reached or a membership change is next.
+    mutating func takeBatch(countMax: Int, bytesMax: Int) -> Batch {
         var (end, bytes) = (start, 0)
         let last = start + min(count, countMax)
         while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers {
