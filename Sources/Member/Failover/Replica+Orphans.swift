@@ -1,5 +1,5 @@
 // Replica+Orphans.swift: the uncommitted batches ("orphans") of a leader that was deposed.
-// Belongs here: responding to or retrying their requests. Never here: tracking the batches (BatchesInFlight.swift).
+// Belongs here: responding to or retrying their requests. Never here: tracking the batches (BatchPipeline.swift).
 // Source: Replication.md, "Leader changes".
 //
 // An entry that is truncated from this member's log may still be committed from another member's (Raft paper, figure
@@ -12,15 +12,14 @@ internal import Storage
 extension Replica {
     /// Keeps a local client's request until its response is sent, for a retry if this leader is deposed first.
     func keepForRetry(_ request: ReplicaRequest) {
-        guard !status.readsLocally, case .call(let ticket) = request.origin else { return }
-        begunCalls[ticket] = request
+        if !status.readsLocally { pipeline.keepForRetry(request) }
     }
 
     /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.
     func settleOrphans(by published: Range<LogIndex>) {
-        guard inFlight.hasOrphans else { return }
+        guard pipeline.hasOrphans else { return }
         let last = node.entry(at: published.upperBound.previous).id
-        for batch in inFlight.takeOrphans(decidedBy: last) {
+        for batch in pipeline.takeOrphans(decidedBy: last) {
             var isCommitted =
                 published.contains(LogIndex(batch.index))
                 && node.entry(at: LogIndex(batch.index)).id.term.rawValue == batch.term
@@ -40,8 +39,9 @@ extension Replica {
 
     /// Requeues a request that had no effect for the current leader; rejects it if it was not kept for a retry.
     func retry(_ origin: RequestOrigin) {
-        guard case .call(let ticket) = origin, let request = begunCalls.removeValue(forKey: ticket)
-        else { return reject(origin, .leaderChanged) }
+        guard let request = pipeline.takeForRetry(origin) else {
+            return reject(origin, .leaderChanged)
+        }
         requeue(request)
     }
 }

@@ -12,7 +12,9 @@ internal import Storage
 extension Replica {
     /// Makes committed entries visible.
     func publish(_ committed: Range<LogIndex>) throws(StorageError) {
-        guard !repair.isStalled, let range = takeWholeBatches(committed) else { return }
+        guard !repair.isStalled, let range = pipeline.takeWholeBatches(committed, in: node) else {
+            return
+        }
         var ownStart = range.upperBound
         if isLeading, let start = role.leadership?.termStart {
             ownStart = max(range.lowerBound, min(start, range.upperBound))
@@ -30,20 +32,12 @@ extension Replica {
         try perform(node.step(.applied(through: range.upperBound.previous)))
     }
 
-    /// The entries that can be published; the parts of a split batch stay in Raft's memory until its last commits.
-    private func takeWholeBatches(_ committed: Range<LogIndex>) -> Range<LogIndex>? {
-        let start = firstHeldPart ?? committed.lowerBound
-        var end = committed.upperBound
-        while end > start, node.entry(at: end.previous).isContinued { end = end.previous }
-        firstHeldPart = end < committed.upperBound ? end : nil
-        return end > start ? start..<end : nil
-    }
-
     /// Applies the entries of one batch to the tip; returns false if a corrupt page prevents that.
-    func apply(batch entries: [Entry]) throws(StorageError) -> Bool {
-        for entry in entries {
-            guard try applyUnlessCorrupt(entry) else { return false }
-            if entries.count > 1 { sendHeartbeats() }
+    func applyBatch(endingWith entry: Entry, after parts: [Entry]) throws(StorageError) -> Bool {
+        guard !parts.isEmpty else { return try applyUnlessCorrupt(entry) }
+        for part in parts + [entry] {
+            guard try applyUnlessCorrupt(part) else { return false }
+            sendHeartbeats()
         }
         return true
     }
@@ -59,8 +53,8 @@ extension Replica {
         let isWatched = publication.isWatched
         var parts = BatchParts()
         for entry in node.entries(in: range) {
-            guard try apply(batch: parts.add(entry)) else { return }
-            if entry.isContinued { continue }
+            guard let earlier = parts.add(entry) else { continue }
+            guard try applyBatch(endingWith: entry, after: earlier) else { return }
             last = entry.id
             changesMembers = changesMembers || entry.kind == .membership
             // With watches, publish each entry separately: the next entry may compact the events of this one.
@@ -82,7 +76,7 @@ extension Replica {
         #if SIMULATION
             if ServerBug.answeredWithFormer.isPlanted { last += 1 }
         #endif
-        while let batch = inFlight.takeCommitted(through: last) {
+        while let batch = pipeline.takeCommitted(through: last) {
             publication.advance(to: batch.header.revision)
             changesMembers = changesMembers || batch.changesMembers
             deliver(batch)

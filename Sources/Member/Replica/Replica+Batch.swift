@@ -1,5 +1,6 @@
 // Replica+Batch.swift: executes queued requests as one SQLite transaction, and proposes the result to Raft.
-// Belongs here: the batch window, the transaction, proposing. Never here: what a request does (Executor).
+// Belongs here: the batch window, the transaction, proposing. Never here: what a request does (Executor),
+// failed batches (Replica+Rollback.swift).
 // Source: Architecture.md, "The write path", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
 
 internal import Calls
@@ -8,8 +9,11 @@ internal import Raft
 internal import Storage
 
 extension Replica {
+    /// The payloads of a batch's log entries, and their total size.
+    private typealias EncodedBatch = (payloads: [[UInt8]], byteCount: Int)
+
     /// Whether the limit on uncommitted batches allows another batch.
-    var hasWindow: Bool { inFlight.hasWindow(isSoleVoter: status.readsLocally, now: now) }
+    var hasWindow: Bool { pipeline.hasWindow(isSoleVoter: status.readsLocally, now: now) }
 
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
     var isThrottled: Bool {
@@ -17,7 +21,7 @@ extension Replica {
         role.leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
         let throttleBytes = capacity.budget.throttleBytes(databaseBytes: pages.tipState.byteCount)
         if pageMemory.delaysBatch(
-            after: now.since(inFlight.lastBegun), throttleBytes: throttleBytes)
+            after: now.since(pipeline.lastBegun), throttleBytes: throttleBytes)
         {
             wantsCheckpoint = true
             return true
@@ -25,23 +29,15 @@ extension Replica {
         return isBlockedByReader || waitsForPageMemory()
     }
 
-    /// Whether the member with the smallest budget has memory for another batch besides the uncommitted ones.
-    private var hasMemoryInFlight: Bool {
-        inFlight.byteCount < capacity.budget.inFlightBytes
-            && inFlight.pageBytes < capacity.budget.batchPageBytes / 4
-            && inFlight.responseBytes < capacity.budget.heldResponseBytes
-    }
-
     /// Executes queued requests, as far as the window of uncommitted batches allows.
     func runBatches() throws(StorageError) {
-        while hasWindow,
-            hasMemoryInFlight,
+        while hasWindow, pipeline.hasMemory(within: capacity.budget),
             // A quorum may commit without this disk, so the log's queue needs its own limit.
             !saves.isFull, !isThrottled,
             let tip
         {
             let isIsolated = isIsolating
-            let chunk = takeBatchRequests(for: tip.executor)
+            let (chunk, byteCount) = takeBatchRequests(for: tip.executor)
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.preparedBytesMin) else {
                 // Even deletions must be written to the log first, and it has no space left.
@@ -61,12 +57,10 @@ extension Replica {
                     now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
                     isLogSpaceLow: DiskSpaceMonitor.isLow(logSpace))
             guard !chunk.isEmpty || !due.isEmpty else { return }
-            inFlight.begin(now: now)
+            pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             let executed = try runBatch(chunk, due, on: tip)
-            let wasHeavy =
-                tip.executor.isBatchFull
-                || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
+            let wasHeavy = tip.executor.isBatchFull || byteCount >= capacity.budget.batchBytes
             if wasHeavy, !isIsolating {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
@@ -93,9 +87,11 @@ extension Replica {
     }
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
-    private func takeBatchRequests(for executor: Executor) -> ArraySlice<ReplicaRequest> {
+    private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
         while true {
-            if mayChangeMembers, let change = role.leadership?.takePostponed() { return [change] }
+            if mayChangeMembers, let change = role.leadership?.takePostponed() {
+                return ([change], change.byteCount)
+            }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
             role.leadership?.noteTaken(1)
@@ -104,16 +100,11 @@ extension Replica {
             // Set the change aside, so that other requests do not wait behind it.
             if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
         }
-        var count = 0
-        var bytes = 0
-        let last = min(backlog.count, isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax)
-        while count < last, bytes < capacity.budget.batchBytes {
-            guard !backlog[count].body.kind.changesMembers else { break }
-            bytes += backlog[count].byteCount
-            count += 1
-        }
-        role.leadership?.noteTaken(max(count, 1))
-        return backlog.take(count)
+        let batch = backlog.takeBatch(
+            countMax: isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax,
+            bytesMax: capacity.budget.batchBytes)
+        role.leadership?.noteTaken(max(batch.requests.count, 1))
+        return batch
     }
 
     /// Whether the next request must execute in its own batch.
@@ -123,7 +114,7 @@ extension Replica {
     ///
     /// - Returns: the requests whose execution started.
     @discardableResult
-    private func runBatch(
+    func runBatch(
         _ chunk: ArraySlice<ReplicaRequest>, _ due: DueWork, on tip: Tip
     ) throws(StorageError) -> ArraySlice<ReplicaRequest> {
         let executor = tip.executor
@@ -134,7 +125,7 @@ extension Replica {
         var responses: [ProposedBatch.Response] = []
         responses.reserveCapacity(chunk.count)
         var rest = chunk
-        let payloads: [[UInt8]]?
+        let encoded: EncodedBatch?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
             restartDeadline(on: tip)
@@ -146,18 +137,18 @@ extension Replica {
             if !due.isEmpty { restartDeadline(on: tip) }
             try background.run(due, on: executor, responses: &responses, output: output)
             if wasOverdue { tip.connection.isOverdue = true }
-            payloads = try storing { () throws(StorageError) in try commit(tip) }
+            encoded = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
             try abandonBatch(chunk, begun: chunk.count - rest.count, due, responses, after: error)
             return chunk.dropLast(rest.count)
         }
         backlog.putBack(rest)
-        if !repeatedPages.isEmpty { repeatedPages = [] }
+        pipeline.noteExecuted()
         let begun = chunk.dropLast(rest.count)
-        if let payloads {
+        if let encoded {
             // Keep the requests before proposing, because this member may lose leadership in that step.
             begun.forEach(keepForRetry)
-            let isTaken = try propose(payloads, responses, from: executor)
+            let isTaken = try propose(encoded, responses, from: executor)
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
         } else {
             status.counts.add(executor.takeOperations())
@@ -168,11 +159,11 @@ extension Replica {
 
     private func restartDeadline(on tip: Tip) {
         tip.connection.isOverdue = false
-        batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
+        pipeline.restartDeadline(turnMilliseconds: output.turnMilliseconds.total)
     }
 
     /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
-    private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
+    private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
         let first = pages.tipState.header.revision + 1
         if let reading = settings.readClocks?() {
@@ -213,7 +204,7 @@ extension Replica {
             try diskSpace.hasSpaceForBatch(
                 of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
         else { throw .disk(.full(path: "log")) }
-        return payloads
+        return (payloads, byteCount)
     }
 
     private func run(
@@ -257,8 +248,9 @@ extension Replica {
     ///
     /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted entries.
     private func propose(
-        _ payloads: [[UInt8]], _ responses: [ProposedBatch.Response], from executor: Executor
+        _ encoded: EncodedBatch, _ responses: [ProposedBatch.Response], from executor: Executor
     ) throws(StorageError) -> Bool {
+        let (payloads, byteCount) = encoded
         let effects =
             executor.memberRegistry.hasChanged
             ? proposeMembers(payloads[0], executor.members) : node.step(.propose(payloads))
@@ -271,136 +263,22 @@ extension Replica {
         let pageBytes = pages.pendingBytes
         pages.seal(index: last, term: first.term.rawValue)
         issueReceipts(of: node.last, responses: responses)
-        inFlight.add(
+        pipeline.add(
             ProposedBatch(
-                index: last, term: first.term.rawValue,
-                byteCount: payloads.reduce(0) { $0 + $1.count }, responses: responses,
+                index: last, term: first.term.rawValue, byteCount: byteCount, responses: responses,
                 events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.memberRegistry.hasChanged,
                 operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
-                callCount: responses.count(where: { $0.origin.isCall }), pageBytes: pageBytes))
+                pageBytes: pageBytes))
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.
-                for response in inFlight.takeNewestResponses() { post(response, dependingOn: 0) }
+                for response in pipeline.takeNewestResponses() { post(response, dependingOn: 0) }
             }
         #endif
         status.leases = executor.leases.count
         try perform(effects)
         return true
-    }
-
-    /// Fails each request of a discarded batch, and each other caller waiting for it, exactly once.
-    private func failBatch(
-        _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response],
-        _ reason: RPCStatus
-    ) {
-        var notified = Set<RequestOrigin>()
-        for origin in requests.map(\.origin) + responses.map(\.origin)
-        where notified.insert(origin).inserted {
-            deliver(.failure(reason), to: origin)
-        }
-    }
-
-    /// Rolls the tip back to the last proposal, and opens a new write connection on it.
-    private func resetTip() throws(StorageError) {
-        sendHeartbeats()
-        // Otherwise an event loop could acknowledge a renewal that the new `LeaseClock` would miss.
-        tip?.executor.leases.unshareAll()
-        tip?.executor.restoreEndedLeases()
-        let memory = tip?.executor.carriedState
-        role.leadership?.tip = nil
-        pages.discard(after: pages.tipState.index)
-        _ = try openTipUnlessCorrupt(with: memory)
-    }
-
-    /// Discards a batch whose transaction failed, and resets the tip.
-    ///
-    /// Its requests fail, unless they were too large only in combination, or shared the batch with background work.
-    ///
-    /// - Parameter begun: the number of requests whose execution started.
-    private func abandonBatch(
-        _ requests: ArraySlice<ReplicaRequest>, begun: Int, _ due: DueWork,
-        _ responses: [ProposedBatch.Response], after failure: RequestFailure
-    ) throws(StorageError) {
-        guard case .store(let error) = failure else {
-            preconditionFailure("a refused request got out of its batch: \(failure)")
-        }
-        if case .changedInMemory(let page) = error, !repeatedPages.contains(page) {
-            // A cached page was corrupted in memory, so retry; the page is now reloaded from the file. Retry only once
-            // per page, or this turn might never finish.
-            repeatedPages.append(page)
-            output.report(.batchRepeated(error))
-            return try retryInIsolation(requests, due)
-        }
-        let mayFitAlone =
-            switch error {
-            case .tooLarge, .disk(.full): true
-            default: false
-            }
-        var requests = requests
-        var responses = responses
-        if mayFitAlone, begun > 0 {
-            backlog.putBack(requests.dropFirst(begun))
-            requests = requests.prefix(begun)
-            if begun > 1 || !due.isEmpty {
-                return try retryInIsolation(withoutSlowRequest(requests, responses), due)
-            }
-        }
-        let isTooLarge = if case .tooLarge = error { true } else { false }
-        background.failed(due, isTooLarge: isTooLarge, now: now)
-        if !mayFitAlone, !due.isEmpty {
-            if due.defragments { background.abandonDefragmentation() }
-            // The background work may be at fault. Retry the requests, the first in its own batch to ensure progress.
-            if !requests.isEmpty { role.leadership?.isolate(1) }
-            backlog.putBack(requests)
-            (requests, responses) = ([], [])
-        }
-        output.report(.requestFailed(error))
-        status.countFailedProposals(requests.count)
-        checkForCorruption()
-        let reason: RPCStatus =
-            switch (error, responses.last?.content) {
-            // The batch had one request, which was refused after it had started to write.
-            case (.tooLarge, .outcome(.failure(let refusal))?): refusal
-            case (.tooLarge, _):
-                begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
-            case (.queueFull, _), (.recovering, _), (.busy, _): EtcdError.tooManyRequests.status
-            case (.disk(.full), _): EtcdError.noSpace.status
-            default: EtcdError.corrupt.status
-            }
-        failBatch(requests, responses + due.renewed + due.late.map(\.response), reason)
-        try resetTip()
-    }
-
-    /// Fails the last request of a discarded batch if it ran out of processor time, because it would do so again alone.
-    private func withoutSlowRequest(
-        _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response]
-    ) -> ArraySlice<ReplicaRequest> {
-        guard tip?.executor.allowance.isSpent == true, let response = responses.last,
-            response.origin == requests.last?.origin,
-            case .outcome(.failure(let refusal)) = response.content,
-            [EtcdError.requestTooLarge.status, EtcdError.leaderChanged.status].contains(refusal)
-        else { return requests }
-        status.countFailedProposals(1)
-        deliver(.failure(refusal), to: response.origin)
-        return requests.dropLast()
-    }
-
-    /// Requeues requests to execute one per batch, so that only a request that is too large on its own fails.
-    private func retryInIsolation(
-        _ requests: ArraySlice<ReplicaRequest>, _ due: DueWork
-    ) throws(StorageError) {
-        backlog.putBack(requests)
-        role.leadership?.isolate(requests.count)
-        background.putBack(due)
-        try resetTip()
-        // Run the background work first: after the requests, it could land in an oversized batch every time.
-        guard !due.isEmpty, let tip else { return }
-        let due = background.takeDue(
-            now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
-            isLogSpaceLow: DiskSpaceMonitor.isLow(log.space))
-        try runBatch([], due, on: tip)
     }
 }

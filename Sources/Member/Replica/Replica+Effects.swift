@@ -161,7 +161,7 @@ extension Replica {
     func checkTurnDuration() {
         let duration = output.turnMilliseconds
         if duration.sinceSend >= ReplicaLimits.heartbeatGapMillisecondsMax { sendHeartbeats() }
-        if duration.total >= batchDeadline { pages.markOverdue() }
+        if duration.total >= pipeline.deadline { pages.markOverdue() }
     }
 
     /// Applies the rest of the log to the tip, because a new leader must build on every entry that may be committed.
@@ -172,7 +172,8 @@ extension Replica {
         guard first <= node.last.index else { return true }
         var parts = BatchParts()
         for entry in node.entries(in: first..<node.last.index.next) {
-            guard try apply(batch: parts.add(entry)) else { return false }
+            guard let earlier = parts.add(entry) else { continue }
+            guard try applyBatch(endingWith: entry, after: earlier) else { return false }
         }
         return true
     }
@@ -193,7 +194,7 @@ extension Replica {
         let postponed = role.leadership?.postponed ?? []
         role = .follower(FollowerState())
         pages.discard(after: pages.committedState.index)
-        inFlight.orphan()
+        pipeline.orphan()
         for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()

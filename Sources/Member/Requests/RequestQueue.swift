@@ -98,6 +98,8 @@ extension ReplicaRequest.Body {
 ///
 /// It uses an array rather than a `Deque`, so that a turn's input and a batch's requests move without copying.
 struct RequestQueue {
+    typealias Batch = (requests: ArraySlice<ReplicaRequest>, byteCount: Int)
+
     private var items: [ReplicaRequest] = []
     private var start = 0
     private(set) var byteCount = 0
@@ -113,9 +115,6 @@ struct RequestQueue {
     var count: Int { items.count - start }
     var isEmpty: Bool { start == items.count }
     var first: ReplicaRequest? { isEmpty ? nil : items[start] }
-
-    /// The request at an offset from the front.
-    subscript(index: Int) -> ReplicaRequest { items[start + index] }
 
     mutating func append(_ request: ReplicaRequest) {
         items.append(request)
@@ -156,6 +155,17 @@ struct RequestQueue {
         start += count
         compact()
         return taken
+    }
+
+    /// Takes requests until a limit is reached or a membership change is next.
+    mutating func takeBatch(countMax: Int, bytesMax: Int) -> Batch {
+        var (end, bytes) = (start, 0)
+        let last = start + min(count, countMax)
+        while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers {
+            bytes += items[end].byteCount
+            end += 1
+        }
+        return (take(end - start), bytes)
     }
 
     /// Inserts requests at the front.
