@@ -18,6 +18,10 @@ private nonisolated func noteSignal(_ number: Int32) {
 final class Run {
     /// How long the program has to exit after SIGTERM.
     private static let exitTime = UInt64.seconds(5)
+    /// The minimum wait for a trigger, if the run does not depend on its fault.
+    private static let optionalTriggerTime = UInt64.seconds(10)
+    /// The minimum wait for a trigger, if the run fails without its fault; a loaded host can delay a correct program.
+    private static let requiredTriggerTime = UInt64.seconds(60)
     private static let logNames = ["n1.log", "n2.log", "n3.log"]
 
     private let options: Options
@@ -110,12 +114,14 @@ final class Run {
         return report
     }
 
-    /// Whether all faults are over; untriggered faults are given up after the grace period, or 10 s if that is longer.
+    /// Whether all faults are over, or the wait for the remaining triggers has timed out.
     private func isDone(_ injector: Injector) -> Bool {
         guard injector.active == nil, !injector.isWarmingUp else { return false }
-        let areFinished = injector.faults.allSatisfy { $0.state == .finished }
-        return areFinished && !injector.faults.isEmpty
-            || injector.idleSince.age > max(journal.grace, .seconds(10))
+        let faults = injector.faults
+        if !faults.isEmpty, faults.allSatisfy({ $0.state == .finished }) { return true }
+        let verdict = Report(options: options, journal: journal, faults: faults).verdict
+        let limit = verdict == .faultMissed ? Self.requiredTriggerTime : Self.optionalTriggerTime
+        return injector.idleSince.age > max(journal.grace, limit)
     }
 
     private func environment(_ cluster: Cluster, _ api: ControlAPI) -> [String: String] {

@@ -79,6 +79,12 @@ def test_a_fault_that_never_hit_does_not_pass():
     assert len(ElementTree.fromstring(done.files["junit.xml"]).findall(".//failure")) == 1
 
 
+def test_the_run_waits_for_a_slow_program_to_trigger_a_required_fault():
+    done = run("--scenario=compaction", "--stop", "--grace=5s", "sh", "-c", 'sleep 11; exec "$@"', "sh",
+               sys.executable, CLIENTS, "watcher", "no-list-after-compaction")
+    assert (done.returncode, rules(done)) == (1, ["no-list-after-compaction"]), done.stderr
+
+
 def test_no_fault_starts_during_the_warmup():
     done = run("--scenario=lost-response", "--seed=1", "--warmup=5m", "--", "sh", "-c",
                f"for key in a b c; do {ETCDCTL} put $key 1; done")
