@@ -65,6 +65,8 @@ final class Injector {
     // MARK: triggers
 
     private func count(_ observation: Observation) {
+        // The report must show the triggers as they were when the run ended, although the program still runs.
+        guard !isStopped else { return }
         for event in Event.all(in: observation) {
             latest[event] = observation.call
             for fault in faults where fault.state == .waiting && fault.event == event {
