@@ -20,6 +20,8 @@ from schema import pb
 PINGS = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 2000), ("grpc.http2.ping_timeout_ms", 2000),
          ("grpc.http2.max_pings_without_data", 0)]
 MISTAKE = sys.argv[2] if len(sys.argv) > 2 else ""
+# Set by the first watch or renewal. An earlier error comes from a slow host, because no fault has been triggered yet.
+ESTABLISHED = threading.Event()
 
 
 def with_members(step):
@@ -31,9 +33,9 @@ def with_members(step):
             try:
                 step(client)
             except grpc.RpcError:
-                if MISTAKE == "client-exited":
+                if ESTABLISHED.is_set() and MISTAKE == "client-exited":
                     return
-                if MISTAKE in ("watch-not-resumed", "renewal-stopped"):
+                if ESTABLISHED.is_set() and MISTAKE in ("watch-not-resumed", "renewal-stopped"):
                     threading.Event().wait()
         time.sleep(0.1)
 
@@ -50,6 +52,7 @@ def watcher():
         stream = client.watch()
         stream.send(pb.WatchRequest(create_request=request))
         for response in stream.call:
+            ESTABLISHED.set()
             if response.compact_revision:
                 known = response.compact_revision - 1 if MISTAKE == "no-list-after-compaction" else None
                 return
@@ -102,6 +105,7 @@ def registrant():
                     client.put(b"/services/me", b"address", lease=client.grant(5).ID)
                     threading.Event().wait()
                 lease = None
+            ESTABLISHED.set()
             time.sleep(0.3)
 
     with_members(step)
