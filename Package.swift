@@ -214,6 +214,8 @@ let package = Package(
                 "Calls", "Etcd", "EtcdResponses", "Lab", "Machine", "Raft", "SimulationShared",
                 "Transport", "Formatting", "CNGHTTP2", "CTestbed",
                 .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             path: "Testbed", exclude: ["C", "Examples"],

@@ -7,6 +7,8 @@
 //   POST /forget     a test has ended, so its watches, leases and locks are no longer checked
 
 import Formatting
+import NIOCore
+import NIOHTTP1
 import SimulationShared
 
 final class ControlAPI {
@@ -30,14 +32,16 @@ final class ControlAPI {
 
     private func serve(_ socket: Socket) async {
         defer { socket.close() }
-        var (reader, words, body) = (HTTP1Reader(), [String](), [UInt8]())
-        while !reader.isUnreadable, let bytes = await socket.read() {
-            for part in reader.read(bytes) {
+        let decoder = HTTP1Decoder()
+        var (method, path, body) = ("", "", [UInt8]())
+        while let bytes = await socket.read(), let parts = decoder.requestParts(in: bytes) {
+            for part in parts {
                 switch part {
-                case .head(let first, _): words = first
-                case .body(let bytes): if body.count <= Self.bodyBytesMax { body += bytes }
+                case .head(let head): (method, path) = (head.method.rawValue, head.uri)
+                case .body(let bytes):
+                    if body.count <= Self.bodyBytesMax { body += bytes.readableBytesView }
                 case .end:
-                    let (status, json) = await respond(to: words[0], words[1], body)
+                    let (status, json) = await respond(to: method, path, body)
                     let head = [
                         "HTTP/1.1 \(status)", "Content-Type: application/json", "Connection: close",
                         "Content-Length: \(json.utf8.count + 1)", "", json + "\n",

@@ -1,8 +1,10 @@
 // GatewayObserver.swift: follows the calls of a connection to the JSON gateway.
-// Belongs here: pairing requests with responses, and their conversion. Never here: framing (HTTP1Reader.swift).
+// Belongs here: pairing requests with responses, and their conversion. Never here: framing (HTTP1Decoder.swift).
 
 import Calls
 import Etcd
+import NIOCore
+import NIOHTTP1
 
 final class GatewayObserver: Observer {
     /// A request and its response.
@@ -16,20 +18,19 @@ final class GatewayObserver: Observer {
         init(_ call: Call, _ route: GatewayRoute) { (self.call, self.route) = (call, route) }
     }
 
-    private var fromClient = HTTP1Reader()
-    private var fromMember = HTTP1Reader()
+    private let decoder = HTTP1Decoder()
     /// The exchange whose request is arriving.
     private var newest: Exchange?
     /// Exchanges without a complete response, oldest first; an element is nil for a path outside the gateway.
     private var exchanges: [Exchange?] = []
 
     func readFromClient(_ bytes: [UInt8], on connection: Connection) -> [Observation] {
-        fromClient.read(bytes).flatMap { part -> [Observation] in
+        (decoder.requestParts(in: bytes) ?? []).flatMap { part -> [Observation] in
             switch part {
-            case .head(let words, let fields):
-                newest = GatewayRoutes.route(String(words[1].prefix { $0 != "?" })).flatMap {
+            case .head(let head):
+                newest = GatewayRoutes.route(String(head.uri.prefix { $0 != "?" })).flatMap {
                     guard let method = Method.byPath[$0.path] else { return nil }
-                    let requiresLeader = fields["grpc-metadata-hasleader"] == "true"
+                    let requiresLeader = head.headers["grpc-metadata-hasleader"].last == "true"
                     return Exchange(
                         Call(method, on: connection, requiresLeader: requiresLeader), $0)
                 }
@@ -37,7 +38,7 @@ final class GatewayObserver: Observer {
                 return []
             case .body(let bytes):
                 guard let newest, newest.request.count < observedBytesMax else { return [] }
-                newest.request += bytes
+                newest.request += bytes.readableBytesView
                 return newest.call.method.kind == .bidi ? requests(of: newest) : []
             case .end:
                 guard let newest, newest.call.method.kind != .bidi else { return [] }
@@ -55,7 +56,7 @@ final class GatewayObserver: Observer {
 
     func readFromMember(_ bytes: [UInt8]) -> [Segment] {
         var segment = Segment(bytes: bytes, call: exchanges.first??.call, canBeOvertaken: true)
-        for part in fromMember.read(bytes) {
+        for part in decoder.responseParts(in: bytes) ?? [] {
             let exchange = exchanges.first ?? nil
             if case .end = part, !exchanges.isEmpty { exchanges.removeFirst() }
             guard let exchange else { continue }
@@ -63,7 +64,7 @@ final class GatewayObserver: Observer {
             case .head: break
             case .body(let bytes):
                 // A streaming response has one message per line.
-                let lines = bytes.split(
+                let lines = bytes.readableBytesView.split(
                     separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
                 for (index, line) in lines.enumerated() {
                     if index > 0 { segment.observations += takeResponse(of: exchange) }
