@@ -1,8 +1,9 @@
 // RandomDetector.swift: a failure detector with random timeouts, to show that safety does not depend on timing.
 // Belongs here: drawing the timeouts. Never here: which worlds use it (Swarm.swift).
 
-import Raft
 import Synchronization
+
+@testable import Raft
 
 /// Draws new timeouts, including absurd ones, on random events until the world's faults are healed.
 struct RandomDetector: FailureDetector {
@@ -22,11 +23,7 @@ struct RandomDetector: FailureDetector {
         defaults = Timeouts(configuration)
         drawn = defaults
         random = SeededGenerator(seed: ~configuration.seed)
-        realDetector =
-            configuration.suspicionTicks.map {
-                FastFailoverDetector(configuration, suspicionTicks: $0)
-            }
-            ?? FixedTimeoutDetector(configuration)
+        realDetector = DetectorHost(configuration).detector
     }
 
     mutating func observe(_ event: DetectorEvent) {
