@@ -54,8 +54,25 @@ package struct NetworkModel {
         return waited
     }
 
+    /// Simulates a probe sent with a heartbeat; the leader learns the round-trip time first, then the follower.
+    ///
+    /// - Parameters:
+    ///   - model: nil if the series has no conditions that affect the network.
+    ///   - base: the base latency of both directions together.
+    ///   - getsResponse: whether the follower runs, and no fault blocks either direction.
+    /// - Returns: in microseconds, the round-trip time (nil without a response), and when each side learns it.
+    package static func probe(
+        in model: inout NetworkModel?, from leader: Int, to follower: Int, now: Int, base: Int,
+        getsResponse: Bool
+    ) -> (time: Int?, leaderDelay: Int, followerDelay: Int) {
+        let extra = model == nil ? 0 : model?.roundTrip(from: leader, to: follower, now: now)
+        let time = getsResponse ? extra.map { base + $0 } : nil
+        let delay = time ?? base
+        return (time, delay, delay * 3 / 2)
+    }
+
     /// The microseconds that a probe and its response take beyond the base latency; nil if either is lost.
-    package mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
+    private mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
         guard let outbound = delay(from: from, to: to, now: now),
             let inbound = delay(from: to, to: from, now: now)
         else { return nil }

@@ -34,18 +34,19 @@ extension CoreWorld {
         resume(member)
     }
 
-    /// Simulates a probe sent with a heartbeat; the leader learns the round-trip time first, then the follower.
+    /// Schedules the results of a probe sent with a heartbeat.
     mutating func probe(from leader: Int, to follower: Int) {
         let base = settings.latency.draw(&networkRandom) + settings.latency.draw(&networkRandom)
-        let extra = network == nil ? 0 : network?.roundTrip(from: leader, to: follower, now: now)
         let getsResponse =
             reaches[leader][follower] && reaches[follower][leader] && members[follower].isUp
             && !members[follower].isPaused
-        let time = getsResponse ? extra.map { base + $0 } : nil
-        let wait = time ?? base
-        events.add(at: now + wait, .roundTrip(at: leader, to: follower, microseconds: time))
+        let (time, leaderDelay, followerDelay) = NetworkModel.probe(
+            in: &network, from: leader, to: follower, now: now, base: base,
+            getsResponse: getsResponse)
+        events.add(at: now + leaderDelay, .roundTrip(at: leader, to: follower, microseconds: time))
         guard reaches[leader][follower] else { return }
-        events.add(at: now + wait * 3 / 2, .roundTrip(at: follower, to: leader, microseconds: time))
+        events.add(
+            at: now + followerDelay, .roundTrip(at: follower, to: leader, microseconds: time))
     }
 
     mutating func noteRoundTrip(at member: Int, to other: Int, microseconds: Int?) {

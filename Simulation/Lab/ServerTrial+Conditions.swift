@@ -36,29 +36,27 @@ extension ServerTrial {
         }
     }
 
-    /// Reports a round trip as world `core` does: to the leader with the response, and to the follower after that.
+    /// Schedules the results of a probe sent with a heartbeat.
     private func probe(from leader: Int, to follower: Int) {
         let network: Network = world.network
         let base =
             network.latency(from: leader, to: follower)
             + network.latency(from: follower, to: leader)
-        let now = Int(world.now.microseconds)
-        let extra =
-            network.model == nil
-            ? 0 : network.model?.roundTrip(from: leader, to: follower, now: now)
         let getsResponse =
             network.isOpen(from: leader, to: follower) && network.isOpen(from: follower, to: leader)
             && world.nodes[follower].isAwake(at: world.now)
-        let time = getsResponse ? extra.map { base + UInt64($0) } : nil
-        reportRoundTrip(leader, of: follower, time, after: time ?? base)
+        let (time, leaderDelay, followerDelay) = NetworkModel.probe(
+            in: &network.model, from: leader, to: follower, now: Int(world.now.microseconds),
+            base: Int(base), getsResponse: getsResponse)
+        reportRoundTrip(leader, of: follower, time, after: leaderDelay)
         guard network.isOpen(from: leader, to: follower) else { return }
-        reportRoundTrip(follower, of: leader, time, after: (time ?? base) * 3 / 2)
+        reportRoundTrip(follower, of: leader, time, after: followerDelay)
     }
 
     private func reportRoundTrip(
-        _ machine: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64
+        _ machine: Int, of other: Int, _ microseconds: Int?, after delay: Int
     ) {
-        world.schedule(after: delay) { [self] in
+        world.schedule(after: UInt64(delay)) { [self] in
             guard world.nodes[machine].isAwake(at: world.now),
                 let process = world.nodes[machine].process
             else { return }
