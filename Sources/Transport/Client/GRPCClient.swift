@@ -38,8 +38,7 @@ public final class GRPCClient {
     /// Connects to `target`.
     public init(to target: ClientTarget) throws(ClientError) {
         socket = try ClientSocket(to: target)
-        authority = target.port.map { "\(target.host):\($0)" } ?? "localhost"
-        scheme = target.tls == nil ? "http" : "https"
+        (scheme, authority) = Self.origin(of: target)
         var callbacks: OpaquePointer?
         guard nghttp2_session_callbacks_new(&callbacks) == 0 else {
             throw .protocolError(reason: "out of memory")
@@ -107,6 +106,11 @@ public final class GRPCClient {
                 ? .success(call.messages[0])
                 : .failure(.protocolError(reason: "there is not exactly one response to \(path)"))
         }
+    }
+
+    /// The `:scheme` and `:authority` of requests to `target`.
+    static func origin(of target: ClientTarget) -> (scheme: String, authority: String) {
+        (target.tls == nil ? "http" : "https", target.authority)
     }
 
     private func start(
