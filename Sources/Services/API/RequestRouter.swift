@@ -114,7 +114,7 @@ package final class RequestRouter {
         if !auth.isAnonymous(method), try auth.isEnabled() {
             guard try admit(call, method, message, mayWait: mayWait) else { return }
         }
-        try table[method].receive(call, message)
+        try table[method].receive(call, method, message)
     }
 
     /// A learner serves only status, snapshots and local reads (K8).
@@ -123,10 +123,10 @@ package final class RequestRouter {
         // Health checks are refused, so that load balancers exclude learners.
         case .status, .snapshot, .report: return
         case .query:
-            let request: QueryRequest = try MethodHandler.decode(message)
+            let request: QueryRequest = try MethodHandler.decode(message, for: method)
             guard request.isLocal else { throw CallFailure(.notSupportedForLearner) }
         case .range:
-            let request: RangeRequest = try MethodHandler.decode(message)
+            let request: RangeRequest = try MethodHandler.decode(message, for: method)
             guard request.serializable else { throw CallFailure(.notSupportedForLearner) }
         default: throw CallFailure(.notSupportedForLearner)
         }

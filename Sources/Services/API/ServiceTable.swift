@@ -2,30 +2,33 @@
 // Belongs here: decoding a request and calling its handler. Never here: the handlers (the services), access checks
 // (RequestRouter+Access.swift).
 
+internal import Calls
 internal import Etcd
 internal import Member
 
 /// Handles the messages of one method; created once per event loop, so dispatch costs one indirect call.
 struct MethodHandler {
-    let receive: (any ServiceCall, [UInt8]) throws(CallFailure) -> Void
+    let receive: (any ServiceCall, Method, [UInt8]) throws(CallFailure) -> Void
 
     /// For a method whose request has no fields that matter.
     init(_ handler: @escaping (any ServiceCall) throws(CallFailure) -> Void) {
-        receive = { (call, _) throws(CallFailure) in try handler(call) }
+        receive = { (call, _, _) throws(CallFailure) in try handler(call) }
     }
 
     init<Request: WireMessage>(
         _ handler: @escaping (any ServiceCall, Request) throws(CallFailure) -> Void
     ) {
-        receive = { (call, message) throws(CallFailure) in try handler(call, Self.decode(message)) }
+        receive = { (call, method, message) throws(CallFailure) in
+            try handler(call, Self.decode(message, for: method))
+        }
     }
 
     /// For a handler that also needs the encoded request, to forward it or to check its size.
     init<Request: WireMessage>(
         _ handler: @escaping (any ServiceCall, Request, [UInt8]) throws(CallFailure) -> Void
     ) {
-        receive = { (call, message) throws(CallFailure) in
-            try handler(call, Self.decode(message), message)
+        receive = { (call, method, message) throws(CallFailure) in
+            try handler(call, Self.decode(message, for: method), message)
         }
     }
 
@@ -33,16 +36,18 @@ struct MethodHandler {
     init<Request: WireMessage>(
         by replicaClient: ReplicaClient, _ body: @escaping (Request) -> ReplicaRequest.Body
     ) {
-        receive = { (call, message) throws(CallFailure) in
-            try replicaClient.submit(call, body(try Self.decode(message)), message)
+        receive = { (call, method, message) throws(CallFailure) in
+            try replicaClient.submit(call, body(try Self.decode(message, for: method)), message)
         }
     }
 
-    static func decode<Request: WireMessage>(_ message: [UInt8]) throws(CallFailure) -> Request {
+    static func decode<Request: WireMessage>(_ message: [UInt8], for method: Method)
+        throws(CallFailure) -> Request
+    {
         do throws(WireError) {
             return try Request(decoding: message)
         } catch {
-            throw CallFailure(error.unaryStatus)
+            throw CallFailure(method.kind == .unary ? error.unaryStatus : error.streamStatus)
         }
     }
 }

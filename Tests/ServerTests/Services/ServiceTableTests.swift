@@ -26,17 +26,33 @@ import Testing
                 }),
         ])
         let call = FakeCall()
-        try table[.put].receive(call, PutRequest(key: "abc").encoded())
-        try table[.status].receive(call, [1, 2, 3])
-        try table[.query].receive(call, [])
+        try table[.put].receive(call, .put, PutRequest(key: "abc").encoded())
+        try table[.status].receive(call, .status, [1, 2, 3])
+        try table[.query].receive(call, .query, [])
         #expect(heard == ["3 of 5", "status", "query"])
     }
 
     @Test("a message that can't be read goes to nobody")
     func unreadable() {
         let handler = MethodHandler { (_, _: PutRequest) in Issue.record("it was answered") }
-        let error = #expect(throws: CallFailure.self) { try handler.receive(FakeCall(), [0xff]) }
+        let error = #expect(throws: CallFailure.self) {
+            try handler.receive(FakeCall(), .put, [0xff])
+        }
         #expect(error?.status.code == .internal)
+    }
+
+    @Test("a malformed message gets grpc-go's text for its kind of call")
+    func malformedText() throws {
+        let rig = try RouterRig()
+        let stream = "grpc: failed to unmarshal the received message: "
+        let prefixes: [Method: String] = [
+            .put: "grpc: error unmarshalling request: ", .watch: stream, .leaseKeepAlive: stream,
+            .observe: stream,
+        ]
+        for (method, prefix) in prefixes {
+            let status = try #require(rig.call(method, [0xff]).status)
+            #expect(status.code == .internal && status.message.hasPrefix(prefix), "\(method)")
+        }
     }
 
     @Test("calls that wait for their token keep their messages in order, within one bound for all")
