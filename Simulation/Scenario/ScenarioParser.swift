@@ -107,8 +107,8 @@ public struct ScenarioParser {
         default:
             throw error(
                 "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
-                    + "log, store, buggify, upgrade, etcd, automatic-membership, detector, require, workload, "
-                    + "fault or faults"
+                    + "log, store, memory, buggify, upgrade, etcd, automatic-membership, detector, require, "
+                    + "workload, fault or faults"
             )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {

@@ -47,6 +47,7 @@ struct ScenarioParserTests {
         "scenario: a mistake is told with file and line",
         arguments: [
             ("wrokload kv", "unknown keyword `wrokload`"),
+            ("memroy limit=1GiB", "store, memory, "),
             ("workload kw", "unknown workload `kw`"),
             ("workload kv cleints=3", "no option `cleints`"),
             ("workload kv clients", "should be name=value"),
