@@ -55,6 +55,16 @@ import Testing
         #expect(try staging.finish() == state)
     }
 
+    @Test("the error for a malformed chunk calls it a chunk")
+    func malformedText() throws {
+        let staging = try member.staging()
+        try staging.begin(try pieces(bytesMax: 1).0)
+        let reason = "a chunk from the sender: no header, or more pages than a chunk may have"
+        #expect(throws: StorageError.corrupt(file: "snapshot", offset: 0, reason: reason)) {
+            try staging.add([0])
+        }
+    }
+
     @Test("random damage is refused, or leaves the pages as they were", arguments: 0..<30)
     func randomDamage(seed: UInt64) throws {
         var numbers = SeededNumbers(state: seed)

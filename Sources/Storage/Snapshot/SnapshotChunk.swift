@@ -78,7 +78,7 @@ enum SnapshotChunk {
             guard reader.integer(UInt8.self) == SnapshotChunkWriter.version,
                 let count = reader.integer(UInt16.self), count > 0,
                 count <= PageLimits.chunkPagesMax
-            else { throw malformed("no header, or more pages than a piece may have") }
+            else { throw malformed("no header, or more pages than a chunk may have") }
             for _ in 0..<count {
                 guard let page = reader.integer(UInt32.self),
                     let index = reader.integer(UInt64.self),
@@ -112,6 +112,6 @@ enum SnapshotChunk {
     }
 
     static func malformed(_ reason: String) -> StorageError {
-        .corrupt(file: "snapshot", offset: 0, reason: "a piece from the sender: \(reason)")
+        .corrupt(file: "snapshot", offset: 0, reason: "a chunk from the sender: \(reason)")
     }
 }
