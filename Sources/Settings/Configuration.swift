@@ -144,7 +144,6 @@ package struct Configuration: Sendable, Equatable {
     /// Skips every fsync of the WAL, so a host crash loses acknowledged writes.
     package var unsafeNoFsync = false
     package var forceNewCluster = false
-    package var featureGates = FeatureGates()
     /// Unsupported settings, which make a first start fail.
     package var unsupportedSettings: [UnsupportedSetting] = []
 

@@ -226,8 +226,8 @@ extension FlagTable {
     static let integrity: [Flag] = [
         Flag(
             "feature-gates", default: "", .integrity, .withoutEffect(gatesAreFixed),
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
-                try configuration.featureGates.apply(text)
+            .custom(FlagValue.listPlaceholder) { text, _ throws(ValueError) in
+                try FeatureGate.validate(text)
             }, "etcd feature gates, as Name=true,Other=false."),
         gate("experimental-initial-corrupt-check", .initialCorruptCheck, checksAreOn),
         gate("experimental-compact-hash-check-enabled", .compactHashCheck, checksAreOn),
@@ -257,18 +257,14 @@ extension FlagTable {
         ignored("distributed-tracing-service-name", "etcd", noTracing, .anyText),
     ]
 
-    /// A flag that became a feature gate in etcd 3.6; its default value leaves the gate unchanged.
+    /// A flag that became a feature gate in etcd 3.6.
     private static func gate(
-        _ name: String, _ gate: FeatureGates.Gate, _ reason: String,
+        _ name: String, _ gate: FeatureGate, _ reason: String,
         default defaultText: String = "false"
     ) -> Flag {
         Flag(
-            name, default: defaultText, .integrity, .withoutEffect(reason),
-            .custom("") { text, configuration throws(ValueError) in
-                let isOn = try FlagValue.requireBoolean(text)
-                guard isOn != FlagValue.boolean(defaultText) else { return }
-                configuration.featureGates.set(gate, to: isOn)
-            }, "Deprecated form of the feature gate \(gate.rawValue).")
+            name, default: defaultText, .integrity, .withoutEffect(reason), .anyBoolean,
+            "Deprecated form of the feature gate \(gate.rawValue).")
     }
 
     /// A flag without effect that also has a deprecated name with the prefix "experimental-".

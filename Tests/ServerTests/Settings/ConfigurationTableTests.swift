@@ -191,7 +191,6 @@ import Testing
             "--snapshot-count=10000", "--trusted-ca-file=/pki/ca.crt",
             "--watch-progress-notify-interval=5s")
         #expect(loaded.configuration.listenMetricsURLs.map(\.port) == [2381])
-        #expect(loaded.configuration.featureGates.isOn(.initialCorruptCheck))
         #expect(loaded.configuration.peerTLS.requiresCertificate)
         // The gate is always on.
         #expect(loaded.warnings.count == 1, "\(loaded.warnings)")
