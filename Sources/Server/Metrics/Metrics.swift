@@ -26,7 +26,6 @@ final class Metrics: Sendable {
     let methods: [GRPCMethodMetrics]
 
     private let families: [MetricFamily]
-    private let methodsByPath: [String: GRPCMethodMetrics]
     private let process: ProcessReading
 
     /// The value of Content-Type for ``exposition()``.
@@ -64,11 +63,7 @@ final class Metrics: Sendable {
         registry.process { process.current() }
         self.process = process
         families = registry.families.sorted { $0.name < $1.name }
-        methodsByPath = Dictionary(uniqueKeysWithValues: self.methods.map { ($0.method.path, $0) })
     }
-
-    /// The metrics of a method by its path; look it up once, not per call.
-    func method(path: String) -> GRPCMethodMetrics? { methodsByPath[path] }
 
     /// The text of one scrape.
     func exposition() -> [UInt8] {

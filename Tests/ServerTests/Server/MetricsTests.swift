@@ -111,8 +111,7 @@ import Testing
     @Test("gRPC: calls are counted by method and code, unknown codes as Unknown")
     func calls() throws {
         let metrics = make(.extensive)
-        let put = try #require(metrics.method(path: "/etcdserverpb.KV/Put"))
-        #expect(metrics.methods[1] === put)
+        let put = metrics.methods[1]
         put.started.increment()
         put.finished(code: 0)
         put.finished(code: 8)
@@ -129,7 +128,6 @@ import Testing
         #expect(all.contains("grpc_server_handling_seconds_sum{\(labels)} 0.007"))
         #expect(all.contains("grpc_server_msg_received_total{\(labels)} 1"))
         #expect(all.contains("grpc_server_msg_sent_total{\(labels)} 1"))
-        #expect(metrics.method(path: "/none/None") == nil)
     }
 
     @Test("gRPC: every method that has series in etcd is served, and so has them here")
@@ -141,7 +139,8 @@ import Testing
     @Test("gRPC: streams count their messages one by one")
     func streams() throws {
         let metrics = make()
-        let watch = try #require(metrics.method(path: "/etcdserverpb.Watch/Watch"))
+        let watch = try #require(
+            metrics.methods.first { $0.method.path == "/etcdserverpb.Watch/Watch" })
         watch.started.increment()
         watch.streamReceived.increment(by: 2)
         watch.streamSent.increment(by: 7)
