@@ -70,8 +70,6 @@ public final class World {
     var shortage = Shortage()
     /// The checks that can fail the run; a harness sets this before the run starts.
     public var checkScope = CheckScope.all
-    /// Whether processes that exit are restarted automatically.
-    var restarts = true
     /// The quota with which processes start from now on; nil for none.
     var quotaBytes: Int64?
     /// The operator that bootstraps and scales the cluster under automatic membership.
@@ -327,10 +325,7 @@ public final class World {
     }
 
     func startLater(_ node: SimulatedNode, after delay: UInt64) {
-        guard restarts else { return }
-        schedule(after: delay) { [self] in
-            if restarts { start(node) }
-        }
+        schedule(after: delay) { [self] in start(node) }
     }
 
     /// Terminates a machine's process; the reason determines whether the world restarts it.
