@@ -246,7 +246,7 @@ spec:
             - {name: ETCD_PEER_CERT_FILE, value: /tls/tls.crt}
             - {name: ETCD_PEER_KEY_FILE, value: /tls/tls.key}
             - {name: ETCD_PEER_TRUSTED_CA_FILE, value: /tls/ca.crt}
-          # `found` is the old name of `bootstrap`, and the only one that images before 0.6.0 accept.
+          # `found` is the old name of `bootstrap`, and the only one that images of 0.5.0 accept.
           args:
             - found
             - --members=martlet-0.martlet.$(NAMESPACE).svc:2380,martlet-1.martlet.$(NAMESPACE).svc:2380,martlet-2.martlet.$(NAMESPACE).svc:2380

@@ -18,7 +18,7 @@ enum FormatCommand {
             summary: """
                 Shows the storage format of a running cluster, or changes it without downtime. Format 2 stores
                 large values compressed, and their updates as deltas. It is refused while a member is down, runs
-                0.6.0 or earlier, or has --martlet-plain-values. Format 1 is needed for a downgrade to those
+                0.5.0 or earlier, or has --martlet-plain-values. Format 1 is needed for a downgrade to those
                 releases: the command then waits until all values are plain again. If it is interrupted, the
                 conversion continues. Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
                 """,
@@ -36,7 +36,7 @@ enum FormatCommand {
         let cluster = (client: ClusterClient(endpoints), endpointCount: endpoints.urls.count)
         guard var response = try requestFormat(wanted, cluster) else {
             let reason =
-                "the leader or this endpoint runs Martlet 0.6.0 or earlier, or is not Martlet"
+                "the leader or this endpoint runs Martlet 0.5.0 or earlier, or is not Martlet"
             guard wanted <= 1 else { throw .refused("\(reason): upgrade all members first") }
             return Console.printLine("format 1: \(reason)")
         }

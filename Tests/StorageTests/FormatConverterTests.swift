@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test(
-        "the row that 0.6.0 and earlier check is above 2 in format 2, and follows auth in format 1")
+        "the row that 0.5.0 and earlier check is above 2 in format 2, and follows auth in format 1")
     func tableFormat() throws {
         let store = try MVCCStore.encoding()
         let (meta, auth) = (

@@ -67,7 +67,7 @@ spec:
             - {name: MEMBERS, value: {{ int .Values.members | quote }}}
           command: [sh, -c, {{ .Files.Get "bootstrap.sh" | quote }}, bootstrap]
           {{- end }}
-          # `found` is the old name of `bootstrap`, and the only one that images before 0.6.0 accept.
+          # `found` is the old name of `bootstrap`, and the only one that images of 0.5.0 accept.
           args:
             - found
             - --members={{ join "," $members }}

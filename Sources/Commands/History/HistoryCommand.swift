@@ -86,7 +86,7 @@ struct HistoryCommand {
     private mutating func listCluster() throws(CommandError) {
         guard let live = try session.changes({ $0.second = second }) else {
             throw .refused(
-                "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
+                "this server is etcd, or Martlet 0.5.0 or earlier: name a backup with --source")
         }
         announceStart(live.earliest)
         if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {

@@ -72,7 +72,7 @@ final class HistorySession {
 
     // MARK: the cluster
 
-    /// Queries the cluster's history; nil if the server is etcd, or Martlet 0.9.0 or earlier.
+    /// Queries the cluster's history; nil if the server is etcd, or Martlet 0.5.0 or earlier.
     func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(CommandError)
         -> ChangesResponse?
     {

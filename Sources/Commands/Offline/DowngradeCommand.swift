@@ -63,7 +63,7 @@ enum DowngradeCommand {
         }
         guard let format = state?.header.format, format > .plain else { return }
         throw .refused(
-            "the store in \(layout.root) has format \(format), which 0.6.0 and earlier cannot read. Nothing was "
+            "the store in \(layout.root) has format \(format), which 0.5.0 and earlier cannot read. Nothing was "
                 + "changed. Start the member, run \"martlet format 1\", stop the member with SIGTERM, and run this "
                 + "command again")
     }

@@ -1,6 +1,6 @@
 // Entry+Format.swift: the store format of log entries, which determines the releases that may read them.
 // Belongs here: marking and checking entries. Never here: saving and sending them (Replica+Effects.swift, Server).
-// Why: 0.6.0 and earlier would apply any pages and serve encoded values without decoding them. They refuse a log with
+// Why: 0.5.0 and earlier would apply any pages and serve encoded values without decoding them. They refuse a log with
 // an unknown kind of entry, so the kind marks the entries that they must not replay.
 
 package import Raft

@@ -12,7 +12,7 @@ struct BackupName: Equatable, Comparable {
     let time: String
     let revision: Int64
     /// Distinguishes clusters that were bootstrapped with the same flags (`MetaTable.Name.incarnation`); 0 if it is not
-    /// assigned yet, and in names from older releases, which end with the revision.
+    /// assigned yet, in which case the name ends with the revision.
     let incarnation: UInt64
 
     private static let prefix = "martlet-"

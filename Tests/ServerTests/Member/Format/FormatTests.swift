@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(
-        "entries of format 2 are stored with a kind that 0.6.0 and earlier refuse; a later format is refused here"
+        "entries of format 2 are stored with a kind that 0.5.0 and earlier refuse; a later format is refused here"
     )
     func storedEntries() throws {
         func entry(_ format: StoreFormat) -> Entry {
