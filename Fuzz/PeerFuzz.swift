@@ -93,7 +93,7 @@ func runPeer(_ mode: UInt8, _ rest: ArraySlice<UInt8>) throws {
             url: PeerURL(isTLS: false, host: "fuzz", port: 1), member: 1, channel: .log,
             opened: { _ in ends.value += 1 }, failed: { _ in ends.value += 1 }, closed: { _ in })
         greeter = PeerDialingNegotiator(dial, settings: settings)
-        proper = PeerHelloResponse(refusal: nil, version: 1, identity: other, text: "").encoded
+        proper = PeerHelloResponse(refusal: nil, version: 3, identity: other, text: "").encoded
     }
     _ = try PeerSockets.install(
         greeter, on: channel, settings: settings, address: "fuzz", role: nil, remoteIP: nil)

@@ -129,7 +129,7 @@ struct PeerRefusalTests {
             })
         let response = try response(raw.readToEnd())
         #expect(response?.refusal == .versionMismatch)
-        let ranges = "protocol 1 to \(newest), the other \(newest + 1) to \(newest + 2)"
+        let ranges = "protocol 3 to \(newest), the other \(newest + 1) to \(newest + 2)"
         #expect(response?.text.contains(ranges) == true)
         try two.stop()
     }
@@ -362,7 +362,7 @@ struct PeerRefusalTests {
         return error
     }
 
-    private func reply(cluster: UInt64 = 7, member: UInt64 = 2, version: UInt16 = 1) -> [UInt8] {
+    private func reply(cluster: UInt64 = 7, member: UInt64 = 2, version: UInt16 = 3) -> [UInt8] {
         let identity = PeerIdentity(clusterID: cluster, memberID: member, name: "")
         let response = PeerHelloResponse(
             refusal: nil, version: version, identity: identity, text: "")

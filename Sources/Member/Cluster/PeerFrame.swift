@@ -8,12 +8,6 @@ package enum PeerFrame: UInt8 {
     /// A frame in the form that Transport sends.
     package typealias Content = (kind: UInt8, payload: [UInt8])
 
-    /// The first protocol version in which the forward channel also accepts `raft`.
-    package static let forwardTakesHeartbeats: UInt16 = 2
-
-    /// The first protocol version in which the snapshot channel accepts `pagesRequest`.
-    package static let snapshotTakesPages: UInt16 = 3
-
     /// The first protocol version that supports API v2.
     package static let forwardTakesV2: UInt16 = 4
 

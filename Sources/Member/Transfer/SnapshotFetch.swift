@@ -62,12 +62,8 @@ package final class SnapshotFetch {
     }
 
     /// Returns the first request to send.
-    ///
-    /// - Parameter sendsSinglePages: whether the peer supports requests for single pages; older releases do not.
-    package func begin(sendsSinglePages: Bool = true) throws(StorageError) -> SnapshotFetchRequest {
-        guard sendsSinglePages, case .pages(let bad)? = corruption else {
-            return try requestState()
-        }
+    package func begin() throws(StorageError) -> SnapshotFetchRequest {
+        guard case .pages(let bad)? = corruption else { return try requestState() }
         let request = pages.request(for: bad)
         guard !request.isEmpty else { return try requestState() }
         phase = .repairing(PageRepair(request, of: pages))

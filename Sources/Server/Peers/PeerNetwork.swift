@@ -234,9 +234,7 @@ final class PeerNetwork: @unchecked Sendable {
         let found = index.map { links[$0] }
         guard canRead(traffic, on: found?.log.connection) else { return reset(traffic.member) }
         if !frames.isEmpty { recordSend(found?.log.send(frames) ?? false, frames, found?.counts) }
-        if let repeated, let other = found?.forward.connection,
-            other.version >= PeerFrame.forwardTakesHeartbeats
-        {
+        if let repeated, let other = found?.forward.connection {
             _ = other.send([frames[repeated]])
         }
         if !traffic.requests.isEmpty {

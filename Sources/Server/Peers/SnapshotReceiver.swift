@@ -138,8 +138,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         defer { log(repairedBy: fetch) }
         try search(for: fetch)
         guard let connection = connect(urls, network) else { return .interrupted }
-        let knowsPages = connection.version >= PeerFrame.snapshotTakesPages
-        var request = try fetch.begin(sendsSinglePages: knowsPages)
+        var request = try fetch.begin()
         while sendRequest(request, over: connection), let step = try receiveResponse(to: fetch) {
             switch step {
             case .request(let another): request = another
