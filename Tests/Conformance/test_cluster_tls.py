@@ -162,7 +162,7 @@ def say_hello(to: Member, number: int, url: str, pair: Pair, channel: int) -> tu
                        channel)
     for text in (b"somebody", url.encode()):
         body += struct.pack("<H", len(text)) + text
-    body += struct.pack("<Q", 0)  # it does not say which beginning its data are of
+    body += struct.pack("<QQQ", 0, 0, 0)  # it does not say which beginning its data are of
     context = ssl.create_default_context(cafile=cluster.certificates.ca)
     context.set_alpn_protocols(["martlet-peer/1"])
     context.load_cert_chain(pair.cert, pair.key)

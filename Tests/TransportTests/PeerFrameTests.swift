@@ -155,9 +155,7 @@ struct PeerFrameTests {
     func brokenBody() throws {
         var envelope = hello.encoded
         let body = try #require(try PeerWire.openEnvelope(&envelope))
-        // Without the last fields it is the hello of a member that does not know them.
-        let earlier = [body.readableBytes - 16, body.readableBytes - 24]
-        for count in 0..<body.readableBytes where !earlier.contains(count) {
+        for count in 0..<body.readableBytes {
             let cut = try #require(body.getSlice(at: body.readerIndex, length: count))
             #expect(throws: PeerFault.truncated) { try PeerHello(body: cut) }
         }

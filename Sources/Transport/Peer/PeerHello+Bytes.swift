@@ -18,12 +18,9 @@ extension PeerHello {
         self.channel = channel
         name = try PeerWire.readText(&rest)
         url = try PeerWire.readText(&rest)
-        // The remaining fields are optional: an older sender's hello ends here or after the incarnation.
-        if rest.readableBytes > 0 { history.incarnation = try PeerWire.read(&rest) }
-        if rest.readableBytes > 0 {
-            history.lastTerm = try PeerWire.read(&rest)
-            history.lastIndex = try PeerWire.read(&rest)
-        }
+        history.incarnation = try PeerWire.read(&rest)
+        history.lastTerm = try PeerWire.read(&rest)
+        history.lastIndex = try PeerWire.read(&rest)
         if rest.readableBytes >= 9 {
             let flags = try PeerWire.read(&rest, as: UInt8.self)
             (history.hasNoInboundPeer, history.isURLUnconfirmed) = (flags & 1 != 0, flags & 2 != 0)
