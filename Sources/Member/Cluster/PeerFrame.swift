@@ -8,11 +8,8 @@ package enum PeerFrame: UInt8 {
     /// A frame in the form that Transport sends.
     package typealias Content = (kind: UInt8, payload: [UInt8])
 
-    /// The first protocol version that supports API v2.
-    package static let forwardTakesV2: UInt16 = 4
-
-    /// The first protocol version that supports API v2 users.
-    package static let forwardTakesV2Users: UInt16 = 5
+    /// The first protocol version that supports API v2, with its users, and a desired cluster size.
+    package static let forwardTakesV2: UInt16 = 5
 
     /// The first protocol version in which the forward channel accepts `compressedRequests`.
     package static let forwardTakesCompressed: UInt16 = 7

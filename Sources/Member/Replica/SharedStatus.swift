@@ -50,7 +50,6 @@ package final class SharedStatus: Sendable {
     private let atomicCapacity = Atomic<UInt64>(0)
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
-    private let atomicWithoutV2Users = Atomic<Bool>(false)
 
     package var term: UInt64 {
         get { atomicTerm.load(ordering: .relaxed) }
@@ -273,12 +272,6 @@ package final class SharedStatus: Sendable {
     package var readsBegun: Int { atomicReadsBegun.load(ordering: .relaxed) }
 
     package func countRead() { atomicReadsBegun.wrappingAdd(1, ordering: .relaxed) }
-
-    /// Whether a connected member's release does not know the users of API v2.
-    package var hasMemberWithoutV2Users: Bool {
-        get { atomicWithoutV2Users.load(ordering: .relaxed) }
-        set { atomicWithoutV2Users.store(newValue, ordering: .relaxed) }
-    }
 
     /// Whether a connected member's release does not know API v2.
     package var hasMemberWithoutV2: Bool {

@@ -374,9 +374,6 @@ extension PeerNetwork: PeerHandler {
         inbox.status.hasMemberWithoutV2 = accepted.contains {
             $0.version < PeerFrame.forwardTakesV2
         }
-        inbox.status.hasMemberWithoutV2Users = accepted.contains {
-            $0.version < PeerFrame.forwardTakesV2Users
-        }
     }
 
     func peerDrained(_ connection: PeerConnection) {

@@ -81,14 +81,6 @@ extension RequestRouter {
             completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }
         do throws(CallFailure) {
-            if context.status.hasMemberWithoutV2Users {
-                // That member may be the leader and would not check v2 permissions, so check them here.
-                let verdict = try authorizeV2(V2AccessRequirement(of: command), by: client)
-                guard verdict == .empty else {
-                    replicaClient.complete(call, verdict.encoded())
-                    return call
-                }
-            }
             try submit(command, for: call, by: client)
         } catch {
             call.finish(error.status)

@@ -50,7 +50,7 @@ extension RequestRouter {
     ) -> any ServiceCall {
         let call = callV2(client, completion)
         do throws(CallFailure) {
-            guard !context.status.hasMemberWithoutV2Users else {
+            guard !context.status.hasMemberWithoutV2 else {
                 throw CallFailure(Self.usersUnsupportedByMember)
             }
             // Authorize first, so that unauthorized clients cannot cause parsing or hashing.

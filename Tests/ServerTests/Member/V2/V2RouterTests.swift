@@ -21,18 +21,18 @@ import Testing
         return try #require(response).get()
     }
 
-    @Test(
-        "users of v2: while an older release may lead, the asked member refuses whom they keep out")
+    @Test("users of v2: no change is submitted while a release that would not check it may lead")
     func olderLeader() throws {
         let rig = try GuardedRig()
         #expect(try change(rig, .user("root"), #"{"user":"root","password":"r"}"#).refusal == nil)
         #expect(try change(rig, .role("guest"), #"{"role":"guest"}"#).refusal == nil)
         #expect(try change(rig, .authEnabled, "").refusal == nil)
-        rig.rig.status.hasMemberWithoutV2Users = true
+        rig.rig.status.hasMemberWithoutV2 = true
         var response: Result<V2Response, RPCStatus>?
         let command = V2Command(.put, V2Path(.keys, "/a".utf8))
         _ = rig.router.changeV2(command, by: Self.nobody) { response = $0 }
-        #expect(try #require(response).get().error?.code == .unauthorized)
+        let result = try #require(response)
+        #expect(throws: RPCStatus.self) { try result.get() }
         #expect(rig.loop.takeSubmitted().isEmpty)
     }
 
