@@ -1,7 +1,6 @@
 // PeerProbe.swift: measures the round-trip time and clock skew to another member.
 // Belongs here: encoding and evaluating probes. Never here: sending them (PeerNetwork.swift).
 // A request holds the sender's monotonic time and eight zero bytes, which the responder replaces with its wall clock.
-// Older releases send only the first half, and echo any request unchanged.
 
 internal import Etcd
 internal import Logging
@@ -67,7 +66,6 @@ struct PeerProbe {
         guard sent <= now else { return nil }
         counts.roundTripSeconds.observe(nanoseconds: smoothed(now - sent))
         counts.roundTrips.add(nanoseconds: now - sent)
-        guard time != 0 else { return nil }
         compare(time, with: timeOfDay, roundTrip: now - sent, at: now)
         guard now - sent < Self.clockSkewNanosecondsMax else { return nil }
         return time &- timeOfDay &+ Int64(now - sent) / 2

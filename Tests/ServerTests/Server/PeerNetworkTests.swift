@@ -110,22 +110,17 @@ import Transport
         #expect(counts.roundTripSeconds.snapshot().sum == 0.103)
     }
 
-    @Test("probe: members of releases that tell no time ask and answer as before")
-    func olderProbes() {
+    @Test("probe: a short probe is echoed, and a short or absurd response does no harm")
+    func malformedProbes() {
         let lines = LoggedLines()
         let counts = PeerCounts()
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: lines.logger)
-        // They give back what they are asked.
-        probe.handleResponse(PeerProbe.request(at: 5), now: 7)
-        #expect(counts.roundTripSeconds.snapshot().cumulative.last == 1)
-        #expect(lines.all.isEmpty)
-        let older: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        #expect(PeerProbe.response(to: older) == older)
-        // What makes no sense does no harm.
+        let short: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
+        #expect(PeerProbe.response(to: short) == short)
         probe.handleResponse(
             PeerProbe.response(to: PeerProbe.request(at: 5), timeOfDay: .min), now: 7)
-        probe.handleResponse(older, now: 7)
-        #expect(counts.roundTripSeconds.snapshot().cumulative.last == 2)
+        probe.handleResponse(short, now: 7)
+        #expect(counts.roundTripSeconds.snapshot().cumulative.last == 1)
     }
 
     // If they are flushed only where this member has dialed, the other one closes its own, which says nothing.
