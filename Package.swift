@@ -17,7 +17,7 @@ let simulated: [Target.Dependency] = [
 ]
 
 // What the server is made of, for the tests of its inner parts.
-let parts = simulated + ["Machine", "Transport", "Server"]
+let parts = simulated + ["Machine", "Transport", "Diagnostics", "Server"]
 
 let fuzzed: [Target.Dependency] =
     parts + [
@@ -147,12 +147,16 @@ let package = Package(
                 "CLZ4", "CSQLite", "Formatting",
             ],
             path: "Sources/Offline", swiftSettings: strict),
+        // The members' health reports, and the findings that `martlet status` and the status page derive from them.
+        .target(
+            name: "Diagnostics", dependencies: ["Member", "Etcd", "Calls", "Formatting"],
+            path: "Sources/Diagnostics", swiftSettings: strict),
         .target(
             name: "Server",
             dependencies: [
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
-                "Calls", "Query", "Formatting",
+                "Calls", "Query", "Formatting", "Diagnostics",
                 "Etcd", "Bolt", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
@@ -165,7 +169,7 @@ let package = Package(
             name: "Commands",
             dependencies: [
                 "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
-                "Calls", "Query", "Etcd", "Bolt", "Formatting",
+                "Calls", "Query", "Etcd", "Bolt", "Formatting", "Diagnostics",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

@@ -1,6 +1,7 @@
 // CheckCommand.swift: `martlet check`: validates a configuration without starting a member.
 // Belongs here: what can be checked without ports and without the data. Never here: the rules of settings (Settings).
 
+internal import Diagnostics
 internal import Formatting
 internal import Glibc
 internal import Machine

@@ -16,7 +16,7 @@ enum Rules {
     static let deterministicFolders = [
         "Sources/Raft", "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
         "Sources/Member", "Sources/Query", "Sources/Services", "Sources/Formatting",
-        "Sources/Server/Gateway",
+        "Sources/Diagnostics", "Sources/Server/Gateway",
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",
         "Simulation/Report", "Simulation/History", "Simulation/Checkers", "Simulation/Responses",
@@ -155,7 +155,7 @@ enum Rules {
                 case "Machine", "Transport", "Logging":
                     file.isBelow([
                         "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
-                        "Sources/Member", "Sources/Services",
+                        "Sources/Member", "Sources/Services", "Sources/Diagnostics",
                     ])
                 case _ where module.hasPrefix("NIO"):
                     !file.isBelow(["Sources/Transport", "Sources/Server", "Sources/Commands"])

@@ -65,6 +65,42 @@ package enum MemoryShortage: Int, CaseIterable, Sendable {
     case slowClient, oldState, responseQueued, responseDropped, requestRefused, tooLarge
     case idleConnection, connectionRefused, streamRefused, watchRefused, snapshotRefused,
         queryRefused
+
+    /// The cause's name in logs, metrics and reports.
+    package var name: String {
+        switch self {
+        case .slowClient: "slow-client"
+        case .oldState: "old-state"
+        case .responseQueued: "response-queued"
+        case .responseDropped: "response-dropped"
+        case .requestRefused: "request-refused"
+        case .tooLarge: "too-large"
+        case .idleConnection: "idle-connection"
+        case .connectionRefused: "connection-refused"
+        case .streamRefused: "stream-refused"
+        case .watchRefused: "watch-refused"
+        case .snapshotRefused: "snapshot-refused"
+        case .queryRefused: "query-refused"
+        }
+    }
+
+    /// What the member did, for logs and findings.
+    package var text: String {
+        switch self {
+        case .slowClient: "canceled calls of a slow client"
+        case .oldState: "canceled a read that kept too many old pages in memory"
+        case .responseQueued: "delayed a response"
+        case .responseDropped: "dropped the response to a write that was executed"
+        case .requestRefused: "refused a request"
+        case .tooLarge: "refused a request that changes or returns too much"
+        case .idleConnection: "closed an idle connection to accept a new one"
+        case .connectionRefused: "refused a connection"
+        case .streamRefused: "refused a stream"
+        case .watchRefused: "refused a watch"
+        case .snapshotRefused: "refused a snapshot download"
+        case .queryRefused: "refused an SQL query"
+        }
+    }
 }
 
 /// Memory that stays charged for as long as this object lives; one thread at a time may use it.

@@ -3,6 +3,7 @@
 // Source: pgBackRest's commands "check" and "backup", for the guarantees that they give.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Formatting
 internal import Glibc

@@ -1,6 +1,7 @@
 // CertCommand.swift: `martlet cert …`: adds members and clients to the output of `martlet init`, renews and lists.
 // Belongs here: their flags and output. Never here: files (ClusterFolder.swift).
 
+internal import Diagnostics
 internal import Formatting
 internal import Machine
 internal import Member

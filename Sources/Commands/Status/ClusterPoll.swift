@@ -2,6 +2,7 @@
 // Belongs here: which URLs to query, and why one is unusable. Never here: etcd's responses (EtcdReport.swift).
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Formatting
 internal import Member

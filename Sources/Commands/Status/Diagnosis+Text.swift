@@ -1,6 +1,7 @@
 // Diagnosis+Text.swift: the diagnosis for people at a terminal.
-// Belongs here: the table and the lines below it. Never here: rules (Status/Diagnosis).
+// Belongs here: the table and the lines below it. Never here: rules (Diagnostics).
 
+internal import Diagnostics
 internal import Formatting
 internal import Server
 

@@ -2,6 +2,7 @@
 // Belongs here: interpreting Status, MemberList and /metrics. Never here: connections (ClusterPoll.swift).
 // Source: etcd's rpc.proto and its metrics.
 
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Server

@@ -1,7 +1,8 @@
 // StatusCommand.swift: `martlet status`: whether a cluster is healthy, and if not, why.
 // Belongs here: the flags, the deadline, and evidence that needs a login. Never here: polling (ClusterPoll.swift),
-// rules (Status/Diagnosis), layout (Diagnosis+Text.swift).
+// rules (Diagnostics), layout (Diagnosis+Text.swift).
 
+internal import Diagnostics
 internal import Formatting
 internal import Glibc
 internal import Machine

@@ -1,6 +1,7 @@
 // BootstrapClient+Failures.swift: diagnoses a failed handshake with a peer.
 // Belongs here: reconnecting without verification to see the certificate. Never here: sending data to such a peer.
 
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Transport

@@ -2,6 +2,7 @@
 // Belongs here: reading the configured files. Never here: loading them for TLS (Transport), self-signed ones
 // (OwnCertificates.swift).
 
+package import Diagnostics
 package import Etcd
 package import Settings
 package import Transport
@@ -48,17 +49,10 @@ extension CertificateReport {
     /// - Parameter urls: the advertised URLs, whose hosts the certificate must cover.
     package init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
         let mismatched = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
-        self.init(
-            use: use, file: file, notBefore: certificate.notBefore, notAfter: certificate.notAfter,
-            hosts: Array(certificate.hosts.prefix(Self.hostsMax)),
-            mismatchedURLs: mismatched.map(\.description))
-    }
-
-    /// Explains which advertised URLs the certificate does not cover; nil if it covers all of them.
-    package var hostMismatchText: String? {
-        guard !mismatchedURLs.isEmpty else { return nil }
-        let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")
-        return
-            "the \(use) certificate \(file) is for \(names), not for \(mismatchedURLs.joined(separator: ", "))"
+        self = .empty
+        (self.use, self.file) = (use, file)
+        (notBefore, notAfter) = (certificate.notBefore, certificate.notAfter)
+        hosts = Array(certificate.hosts.prefix(Self.hostsMax))
+        mismatchedURLs = mismatched.map(\.description)
     }
 }

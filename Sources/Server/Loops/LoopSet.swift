@@ -2,6 +2,7 @@
 // Belongs here: one RequestRouter, WatchHub and LoopStore per loop, for all listeners. Never here: their behavior.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Logging
 internal import Machine

@@ -1,6 +1,8 @@
 // CertificateMetrics.swift: when the certificates in use expire.
 // Belongs here: the expiry metric. Never here: reading the files (Configuration+Certificates.swift).
 
+internal import Diagnostics
+
 import Synchronization
 
 /// One series for each certificate; a member without TLS has none.

@@ -1,8 +1,9 @@
 // StatusPage.swift: serves the read-only status page, and the document that it polls.
 // Belongs here: its two paths, their headers, and the series of its charts. Never here: the diagnosis
-// (Status/Diagnosis), markup and script (the files beside it).
+// (Diagnostics), markup and script (the files beside it).
 
 internal import DequeModule
+internal import Diagnostics
 internal import Etcd
 internal import Formatting
 internal import Machine

@@ -1,5 +1,5 @@
 // HalfOpenConnections.swift: hosts whose connection attempts arrive, but never complete.
-// Belongs here: reading the kernel's tables of TCP sockets. Never here: what it means for members (Status/Diagnosis).
+// Belongs here: reading the kernel's tables of TCP sockets. Never here: what it means for members (Diagnostics).
 // Why: if packets are lost in one direction, connections fail in both. Only these sockets tell which direction it is.
 // Source: proc_net(5). An address is written as 32-bit words in the host's byte order.
 

@@ -1,6 +1,7 @@
 // LeaderChangeLog.swift: the last leader changes that this member saw, with their causes and outages.
 // Belongs here: inferring both from messages and events. Never here: anything that consensus depends on.
 
+internal import Diagnostics
 internal import Machine
 internal import Member
 internal import Raft
@@ -60,8 +61,9 @@ struct LeaderChangeLog {
     private mutating func follow(_ next: UInt64, in nextTerm: UInt64, now: UInt64, time: Int64) {
         if leader != 0, nextTerm > term {
             let (cause, began) = cause(now: now)
-            var change = LeaderChange(
-                time: time, term: nextTerm, former: leader, leader: next, cause: cause.rawValue)
+            var change = LeaderChange.empty
+            (change.time, change.term, change.cause) = (time, nextTerm, cause.rawValue)
+            (change.former, change.leader) = (leader, next)
             change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
             change.outageMilliseconds = Int64(now - min(began, now))
             changes = changes.suffix(Self.changesMax - 1) + [change]

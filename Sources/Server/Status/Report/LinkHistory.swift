@@ -1,5 +1,7 @@
 // LinkHistory.swift: what has recently happened to the connections with one member.
-// Belongs here: remembering it for a while. Never here: judging it (Status/Diagnosis).
+// Belongs here: remembering it for a while. Never here: judging it (Diagnostics).
+
+internal import Diagnostics
 
 /// The recent connection events of one peer; all times are monotonic milliseconds.
 struct LinkHistory {

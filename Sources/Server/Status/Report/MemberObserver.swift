@@ -1,7 +1,9 @@
 // MemberObserver.swift: collects this member's report from its status, metrics and files.
 // Belongs here: sampling, and filling in the report. Never here: querying peers (ReportExchange.swift), diagnosis
-// (Status/Diagnosis). Only `refresh` rereads files, and never on the replica's loop.
+// (Diagnostics). Only `refresh` rereads files, and never on the replica's loop.
 
+internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Member

@@ -3,6 +3,7 @@
 // (ClusterReporter.swift). Unless a client requests the status, only the archive's progress is sent.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Member

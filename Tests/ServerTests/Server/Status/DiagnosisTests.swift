@@ -5,6 +5,7 @@ import Etcd
 import Testing
 
 @testable import Commands
+@testable import Diagnostics
 @testable import Server
 
 @Suite struct DiagnosisTests {

@@ -6,7 +6,7 @@ package import Formatting
 
 extension JSON {
     /// A number with at most three decimals.
-    init(_ value: Double?) {
+    package init(_ value: Double?) {
         guard let value, (value * 1000).isFinite else {
             self = .null
             return

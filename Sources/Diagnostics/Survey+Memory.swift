@@ -1,5 +1,5 @@
 // Survey+Memory.swift: findings about the memory budget.
-// Belongs here: these rules and their messages. Never here: the causes (Server/Memory/ShortageLog.swift).
+// Belongs here: these rules and their messages. Never here: the causes (ClientMemory.swift).
 
 internal import Calls
 internal import Member

@@ -77,4 +77,12 @@ extension CertificateReport {
             ? "\(subject) expires in \(Units.duration(seconds: left)), on \(date)"
             : "\(subject) expired on \(date)"
     }
+
+    /// Explains which advertised URLs the certificate does not cover; nil if it covers all of them.
+    package var hostMismatchText: String? {
+        guard !mismatchedURLs.isEmpty else { return nil }
+        let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")
+        return
+            "the \(use) certificate \(file) is for \(names), not for \(mismatchedURLs.joined(separator: ", "))"
+    }
 }

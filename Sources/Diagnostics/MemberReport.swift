@@ -1,5 +1,5 @@
 // MemberReport.swift: the health report that a member sends to its peers and to `martlet status`.
-// Belongs here: fields and their numbers. Never here: judging them (Status/Diagnosis).
+// Belongs here: fields and their numbers. Never here: judging them (Diagnosis.swift).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login.
 
 package import Etcd
@@ -18,9 +18,9 @@ package struct MemberReport: FieldMessage {
     }
 
     package var id: UInt64 = 0
-    var clusterID: UInt64 = 0
+    package var clusterID: UInt64 = 0
     /// A digest of the cluster's incarnation, which is not exposed because members use it as a credential.
-    var incarnationDigest: UInt64 = 0
+    package var incarnationDigest: UInt64 = 0
     package var release = ""
     /// The member's clock, in milliseconds since 1970.
     package var time: Int64 = 0
@@ -46,33 +46,33 @@ package struct MemberReport: FieldMessage {
     /// The recent mean latency of the WAL's fsync.
     package var fsyncMicroseconds: Int64 = 0
     /// For how long the oldest unfinished write to the WAL has waited.
-    var diskWaitMilliseconds: Int64 = 0
+    package var diskWaitMilliseconds: Int64 = 0
     package var links: [LinkReport] = []
     package var certificates: [CertificateReport] = []
     /// Why the configured certificates or keys cannot be loaded now.
-    var fileError = ""
-    var leaderChanges: [LeaderChange] = []
-    var backupIntervalSeconds: Int64 = 0
+    package var fileError = ""
+    package var leaderChanges: [LeaderChange] = []
+    package var backupIntervalSeconds: Int64 = 0
     /// The time of the newest scheduled backup, or of the newest snapshot that a client fetched.
     package var lastBackup: Int64 = 0
     package var desiredSize: Int64 = 0
-    var heartbeatMilliseconds: Int64 = 0
-    var electionMilliseconds: Int64 = 0
+    package var heartbeatMilliseconds: Int64 = 0
+    package var electionMilliseconds: Int64 = 0
     /// The threshold of fast failover, if it was set.
-    var failoverMilliseconds: Int64 = 0
-    var requestsPerSecond: Int64 = 0
+    package var failoverMilliseconds: Int64 = 0
+    package var requestsPerSecond: Int64 = 0
     /// The request rate of the busiest client; `busiestClient` identifies it by a digest that all members share.
     package var busiestPerSecond: Int64 = 0
-    var busiestClient: UInt64 = 0
+    package var busiestClient: UInt64 = 0
     /// The message of an error that was logged in the last minute, without its fields.
-    var recentError = ""
-    var memoryLimitBytes: Int64 = 0
+    package var recentError = ""
+    package var memoryLimitBytes: Int64 = 0
     /// The names of the memory shortages of the last minute.
-    var memoryShortages: [String] = []
+    package var memoryShortages: [String] = []
     /// Nil if the cluster has no archive.
     package var archive: ArchiveProgress?
     /// The round of the request that this report responds to; 0 in an unsolicited report of archive progress.
-    var round: UInt64 = 0
+    package var round: UInt64 = 0
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
         (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
@@ -140,23 +140,23 @@ package struct MemberReport: FieldMessage {
 
 /// The connection that a member opens to another.
 package struct LinkReport: FieldMessage {
-    var member: UInt64 = 0
+    package var member: UInt64 = 0
     package var isConnected = false
     /// Why the last attempt to connect failed.
-    var failure = ""
+    package var failure = ""
     /// Whether the other member's attempts to connect arrive here, but never complete.
-    var isHalfOpen = false
+    package var isHalfOpen = false
     /// Whether the other member's release sends reports.
-    var sendsReports = false
+    package var sendsReports = false
     package var roundTripMicroseconds: Int64 = 0
     /// By how much the other member's clock is ahead; 0 if they differ by less than a second.
-    var clockLeadMilliseconds: Int64 = 0
+    package var clockLeadMilliseconds: Int64 = 0
     /// Whether the other member is connected, but did not respond to the report request in time.
-    var isUnresponsive = false
+    package var isUnresponsive = false
     /// How often the connection broke in the last five minutes.
-    var disconnects: Int64 = 0
+    package var disconnects: Int64 = 0
     /// The peer URL of a second process that claimed to be the other member in the last minute.
-    var cloneURL = ""
+    package var cloneURL = ""
 
     package init(member: UInt64 = 0, isConnected: Bool = false) {
         (self.member, self.isConnected) = (member, isConnected)
@@ -181,14 +181,14 @@ package struct LinkReport: FieldMessage {
 
 package struct CertificateReport: FieldMessage {
     /// "server", "peer", "peer-client", "client-ca" or "peer-ca".
-    var use = ""
-    var file = ""
+    package var use = ""
+    package var file = ""
     /// In seconds since 1970.
-    var notBefore: Int64 = 0
-    var notAfter: Int64 = 0
-    var hosts: [String] = []
+    package var notBefore: Int64 = 0
+    package var notAfter: Int64 = 0
+    package var hosts: [String] = []
     /// The advertised URLs whose hosts the certificate does not cover.
-    var mismatchedURLs: [String] = []
+    package var mismatchedURLs: [String] = []
 
     package static var empty: Self { Self() }
 
@@ -206,7 +206,7 @@ package struct CertificateReport: FieldMessage {
 /// The start of a new term with a leader, as one member saw it.
 package struct LeaderChange: FieldMessage {
     /// Why the former leader's term ended.
-    enum Cause: String {
+    package enum Cause: String {
         case transfer
         case connectionClosed = "connection-closed"
         case missedHeartbeats = "missed-heartbeats"
@@ -215,12 +215,12 @@ package struct LeaderChange: FieldMessage {
 
     /// In milliseconds since 1970.
     package var time: Int64 = 0
-    var term: UInt64 = 0
+    package var term: UInt64 = 0
     package var former: UInt64 = 0
     package var leader: UInt64 = 0
-    var cause = ""
+    package var cause = ""
     /// Why leadership was transferred; only the former leader knows that.
-    var reason = ""
+    package var reason = ""
     package var outageMilliseconds: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -239,9 +239,11 @@ package struct LeaderChange: FieldMessage {
 
 /// The response of `martletpb.Status/Report`: the member's own report, then those of the peers that responded to it.
 package struct ClusterReport: FieldMessage {
-    package var reports: [MemberReport] = []
+    package var reports: [MemberReport]
 
-    package static var empty: Self { Self() }
+    package init(reports: [MemberReport]) { self.reports = reports }
+
+    package static var empty: Self { Self(reports: []) }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {

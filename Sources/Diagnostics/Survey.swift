@@ -41,7 +41,7 @@ package struct Survey {
     package private(set) var newest: MemberReport?
 
     /// Builds a survey from the reports that one member collected.
-    init(reports: [MemberReport]) {
+    package init(reports: [MemberReport]) {
         var distinct: [MemberReport] = []
         for report in reports
         where !distinct.contains(where: { $0.id == report.id && $0.isSameCluster(report) }) {
