@@ -171,7 +171,7 @@ struct PeerCommandClient {
                     defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults
                 ).contains {
                     target in
-                    peerRequests.probe(at: target) { _ in }.map {
+                    peerRequests.probe(at: target).map {
                         $0.state == .running && !$0.hasNoLeader
                     } ?? false
                 }

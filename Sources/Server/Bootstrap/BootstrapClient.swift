@@ -35,17 +35,14 @@ package struct BootstrapClient {
         (self.name, self.group, self.tls, self.logger) = (name, group, tls, logger)
     }
 
-    /// Returns the response; nil on failure or timeout.
-    func sendRequest(_ url: EndpointURL, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
-        sendRequest(url, at: nil, kind, bytes)
-    }
-
     /// Sends a request to one `address` of the URL's host, or to any of its addresses if that is nil.
     ///
-    /// - Parameter failed: called with the URL and the reason if there is no response.
+    /// - Parameter failed: called with the URL and the reason if there is no response. Finding the reason may take
+    ///   another connection, so a caller that has no use for it passes nil.
+    /// - Returns: the response; nil on failure or timeout.
     func sendRequest(
-        _ url: EndpointURL, at address: String?, _ kind: PeerFrame, _ bytes: [UInt8],
-        failed: (String) -> Void = { _ in }
+        _ url: EndpointURL, at address: String? = nil, _ kind: PeerFrame, _ bytes: [UInt8],
+        failed: ((String) -> Void)? = nil
     ) -> [UInt8]? {
         guard !stopping.isTriggered else { return nil }
         let loop = group.next()
@@ -71,7 +68,7 @@ package struct BootstrapClient {
             logger.log(
                 level: failureLevel, "failed to query a member about the cluster",
                 metadata: ["url": "\(url)", "reason": "\(error)"])
-            failed(explain(error, at: url, address: address))
+            failed?(explain(error, at: url, address: address))
             switch error as? PeerError {
             case .handshake, .untrusted: onHandshakeFailure(url)
             case nil:

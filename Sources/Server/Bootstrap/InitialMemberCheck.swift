@@ -131,7 +131,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         for text in other.peerURLs {
             guard let url = EndpointURL(valid: text),
                 let bytes = client.sendRequest(
-                    url, at: nil, .bootstrapRequest, request, failed: { faults.append($0) }),
+                    url, .bootstrapRequest, request, failed: { self.faults.append($0) }),
                 let response = BootstrapResponse(valid: bytes)
             else { continue }
             let verdict = BootstrapVerdict(response, to: own)

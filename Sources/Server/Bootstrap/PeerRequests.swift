@@ -18,7 +18,7 @@ package struct PeerRequests {
     /// Asks the process at `target` for its identity and state; nil if there is no response.
     ///
     /// - Parameter failed: called with the URL and the reason if there is no response.
-    package func probe(at target: MemberSeeds.Target, failed: (String) -> Void)
+    package func probe(at target: MemberSeeds.Target, failed: ((String) -> Void)? = nil)
         -> ParticipantResponse?
     {
         let bytes = client.sendRequest(
@@ -29,7 +29,7 @@ package struct PeerRequests {
     /// Sends a request that is authenticated against the participant's challenge; nil if there is no response.
     package func sendRequest(
         _ kind: PeerFrame, _ content: [UInt8], at target: MemberSeeds.Target,
-        _ participant: ParticipantResponse, failed: (String) -> Void = { _ in }
+        _ participant: ParticipantResponse, failed: ((String) -> Void)? = nil
     ) -> [UInt8]? {
         let request = gate.request(content, kind, to: participant.challenge)
         return client.sendRequest(

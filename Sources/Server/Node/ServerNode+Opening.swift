@@ -55,7 +55,8 @@ extension ServerNode {
         }
         try automaticJoin?.run()
         let stored = try Bootstrapper(
-            configuration: configuration, directory: directory, sendRequest: client.sendRequest,
+            configuration: configuration, directory: directory,
+            sendRequest: { client.sendRequest($0, $1, $2) },
             logger: logger
         ).claim()
         try storing(in: directory) { () throws(StorageError) in try directory.createLog() }
