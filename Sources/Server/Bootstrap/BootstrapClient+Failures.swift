@@ -24,7 +24,7 @@ extension BootstrapClient {
         let target = ClientTarget(host: address ?? url.host, port: url.port, tls: tls?.clientTLS)
         let deadline = MonotonicClock.nanoseconds + Self.inspectionNanoseconds
         let results = Parallel.map([target], until: deadline) {
-            $0.servedCertificate(speaking: "martlet-peer/1")
+            $0.servedCertificate(speaking: "\(PeerWire.applicationProtocol)")
         }
         guard case .some(let served) = results[0] else { return nil }
         guard let served else {

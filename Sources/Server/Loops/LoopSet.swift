@@ -213,9 +213,12 @@ final class LoopSet: Sendable {
 }
 
 extension TransportEvent {
-    /// Logs events; a refusal that repeats for one host is logged three times in 30 seconds, and otherwise counted.
+    /// Logs events; a refusal that repeats for one host is throttled like a peer's failed handshakes.
     fileprivate static func logging(to logger: Logger) -> @Sendable (TransportEvent) -> Void {
-        let repeats = PeerFailureThrottle(intervalNanoseconds: 30_000_000_000, reportsMax: 3)
+        let limits = PeerLimits()
+        let repeats = PeerFailureThrottle(
+            intervalNanoseconds: limits.failureReportNanoseconds,
+            reportsMax: limits.failureReportsMax)
         return { event in
             let key = event.refusalKey
             guard

@@ -106,7 +106,7 @@ final class ServerNode {
         (pages, log) = (opened.pages, opened.log)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
-        let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
+        let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
         archive = try ServerNode.archive(
             configuration, identity, opened, checkpoints, inbox, clocks, metrics, logger)
@@ -340,12 +340,12 @@ final class ServerNode {
     }
 
     private static func checkpoints(
-        _ configuration: Configuration, _ store: OpenedStore, _ inbox: ReplicaInbox,
-        _ backups: BackupScheduler?, _ logger: Logger
+        _ configuration: Configuration, _ settings: ReplicaSettings, _ store: OpenedStore,
+        _ inbox: ReplicaInbox, _ backups: BackupScheduler?, _ logger: Logger
     ) -> CheckpointWork {
         CheckpointWork(
             pages: store.pages, log: store.log,
-            pace: CheckpointPace(memory: configuration.memoryBudget),
+            pace: CheckpointPace(memory: settings.memory),
             retainedBytes: Int(clamping: configuration.logRetentionBytes), notify: inbox.add
         ) { report in
             if case .checking = report {

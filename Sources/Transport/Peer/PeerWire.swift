@@ -44,9 +44,9 @@
 import CChecksum
 import NIOCore
 
-enum PeerWire {
+package enum PeerWire {
     static let magic: StaticString = "MARTPEER"
-    static let applicationProtocol: StaticString = "martlet-peer/1"
+    package static let applicationProtocol: StaticString = "martlet-peer/1"
     static let envelopeHeaderBytes = 14
     static let helloBodyBytesMax = 4_096
     /// The maximum length of a name or URL; longer ones are truncated, so that a hello always fits.
