@@ -121,7 +121,7 @@ private func live(_ input: [UInt8]) throws {
     limits.outputBytesMax = 100_000
     limits.httpBodyBytesMax = 500
     let context = LoopContext(
-        eventLoop: loop, index: 0, methods: MethodTable(methods), rpc: CheckingRPC(),
+        eventLoop: loop, methods: MethodTable(methods), rpc: CheckingRPC(),
         http: CheckingHTTP(), counters: TransportCounters(), report: { _ in })
     try channel.pipeline.syncOperations.addHandler(
         ProtocolDetector(

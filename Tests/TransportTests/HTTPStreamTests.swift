@@ -52,7 +52,7 @@ final class StreamHarness {
         context =
             other?.context
             ?? LoopContext(
-                eventLoop: loop, index: 0, methods: MethodTable([]), rpc: RecordingRPC(),
+                eventLoop: loop, methods: MethodTable([]), rpc: RecordingRPC(),
                 http: http, counters: TransportCounters(), limits: loopLimits, report: { _ in })
         var limits = ConnectionLimits()
         limits.httpBodyBytesMax = 1_000

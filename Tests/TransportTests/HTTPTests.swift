@@ -271,7 +271,7 @@ struct HTTPTests {
         http.onRequest = { respond = $1 }
         let channel = EmbeddedChannel(loop: loop)
         let context = LoopContext(
-            eventLoop: loop, index: 0, methods: MethodTable([]), rpc: RecordingRPC(), http: http,
+            eventLoop: loop, methods: MethodTable([]), rpc: RecordingRPC(), http: http,
             counters: TransportCounters(), report: { _ in })
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(

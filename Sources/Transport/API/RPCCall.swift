@@ -97,9 +97,6 @@ public final class RPCCall: @unchecked Sendable {
     /// The client that made the call.
     public var peer: PeerInfo { connection.peer }
 
-    /// The index of the call's event loop in its group.
-    public var loopIndex: Int { connection.loop.index }
-
     /// Whether the call can still send responses.
     public var isOpen: Bool { phase == .open }
 

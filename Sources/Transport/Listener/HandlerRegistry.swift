@@ -26,7 +26,7 @@ public final class HandlerRegistry: Sendable {
         let pending = group.makeIterator().enumerated().map { index, loop in
             loop.submit {
                 LoopContext(
-                    eventLoop: loop, index: index, methods: table, rpc: rpc(index, loop),
+                    eventLoop: loop, methods: table, rpc: rpc(index, loop),
                     http: http(index, loop), counters: counters, memory: memory, report: report)
             }
         }

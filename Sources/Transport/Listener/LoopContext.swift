@@ -10,7 +10,6 @@ package import NIOCore
 // Guarded by its event loop.
 package final class LoopContext: @unchecked Sendable {
     let eventLoop: any EventLoop
-    let index: Int
     let rpc: any RPCHandler
     let http: any HTTPHandler
     let methods: MethodTable
@@ -65,13 +64,12 @@ package final class LoopContext: @unchecked Sendable {
     private var nextCallsReport: Int64 = .min
 
     package init(
-        eventLoop: any EventLoop, index: Int, methods: MethodTable, rpc: any RPCHandler,
+        eventLoop: any EventLoop, methods: MethodTable, rpc: any RPCHandler,
         http: any HTTPHandler, counters: TransportCounters, limits: LoopLimits = LoopLimits(),
         memory: ClientMemory = ClientMemory(),
         report: @escaping @Sendable (TransportEvent) -> Void
     ) {
         self.eventLoop = eventLoop
-        self.index = index
         self.rpc = rpc
         self.http = http
         self.methods = methods

@@ -33,7 +33,7 @@ final class Harness {
         context =
             other?.context
             ?? LoopContext(
-                eventLoop: loop, index: 0, methods: MethodTable(testMethods), rpc: rpc, http: http,
+                eventLoop: loop, methods: MethodTable(testMethods), rpc: rpc, http: http,
                 counters: TransportCounters(), limits: loopLimits, report: { log.append($0) })
         connection = HTTP2Connection(
             loop: context, peer: PeerInfo(address: "10.0.0.1:1234"), limits: limits,
