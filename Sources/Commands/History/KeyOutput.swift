@@ -16,11 +16,9 @@ enum KeyOutput {
     static func fields(_ key: Bytes) -> [(String, JSON)] {
         let text = String(decoding: key.array, as: UTF8.self)
         guard !text.utf8.elementsEqual(key.array) else { return [("key", JSON(text))] }
-        var base64: [UInt8] = []
-        key.withUnsafeBytes { Base64.encode($0, into: &base64) }
         return [
             ("key", JSON(RowText.readable(key, keepsLines: true))),
-            ("key_base64", JSON(String(decoding: base64, as: UTF8.self))),
+            ("key_base64", JSON(Base64.text(key.array))),
         ]
     }
 

@@ -134,7 +134,7 @@ struct RowText {
         case .real(let number) where !number.isFinite: "\"\(number)\""
         case .integer, .real: cell(value)
         case .text(let bytes): JSONText.quoted(readable(bytes, keepsLines: true))
-        case .blob(let bytes): "\"\(base64(bytes))\""
+        case .blob(let bytes): "\"\(Base64.text(bytes.array))\""
         }
     }
 
@@ -146,7 +146,7 @@ struct RowText {
         case .integer, .real: return cell(value)
         case .blob(let bytes):
             // Base64 can begin with a plus sign.
-            let text = base64(bytes)
+            let text = Base64.text(bytes.array)
             return isFormula(text) ? csvText(text) : text
         case .text(let bytes): return csvText(readable(bytes, keepsLines: true))
         }
@@ -172,11 +172,5 @@ struct RowText {
         String(
             decoding: bytes.withUnsafeBytes { ReadableText.of($0, keepsLines: keepsLines) },
             as: UTF8.self)
-    }
-
-    private static func base64(_ bytes: Bytes) -> String {
-        var text: [UInt8] = []
-        bytes.withUnsafeBytes { Base64.encode($0, into: &text) }
-        return String(decoding: text, as: UTF8.self)
     }
 }

@@ -1,20 +1,12 @@
-// SecretDigest.swift: SHA-256 and HMAC-SHA-256, implemented with OpenSSL.
+// SecretDigest.swift: HMAC-SHA-256, implemented with OpenSSL.
 // Belongs here: digests of short messages. Never here: what is digested.
-// Source: FIPS 180-4; RFC 2104.
+// Source: RFC 2104.
 
 internal import COpenSSL
 
 /// Cryptographic digests of short secrets.
 package enum SecretDigest {
     package static let byteCount = 32
-
-    /// Returns the SHA-256 of `message`.
-    package static func of(_ message: [UInt8]) -> [UInt8] {
-        var digest = [UInt8](repeating: 0, count: byteCount)
-        let code = EVP_Digest(message, message.count, &digest, nil, EVP_sha256(), nil)
-        precondition(code == 1, "OpenSSL has no SHA-256")
-        return digest
-    }
 
     /// Returns the HMAC-SHA-256 of `message`.
     package static func of(_ message: [UInt8], key: [UInt8]) -> [UInt8] {

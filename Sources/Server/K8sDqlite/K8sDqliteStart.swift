@@ -218,9 +218,8 @@ struct K8sDqliteStart {
     private func clusterID() throws(CommandError) -> UInt64 {
         guard settings.isSecure else { return ClusterIdentity.clusterID(memberIDs: []) }
         do throws(ConfigurationError) {
-            let digest = SHA256()
-            digest.update(try ConfigurationFile.readBytes(settings.certificateFile))
-            let number = digest.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+            let digest = SHA256.of(try ConfigurationFile.readBytes(settings.certificateFile))
+            let number = digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
             return ClusterIdentity.clusterID(memberIDs: [], content: [number])
         } catch {
             throw .refused("\(error)")

@@ -152,7 +152,7 @@ final class LoginService {
             let login = LoginRequest.with {
                 $0.name = String(decoding: user.name, as: UTF8.self)
                 $0.hash = Bytes(user.hash)
-                $0.digest = Bytes(SecretDigest.of(secret.utf8Bytes))
+                $0.digest = Bytes(SHA256.of(secret.utf8Bytes))
             }
             try replicaClient.submit(call, .auth(.login(login)), 0, purpose: .login(secret: secret))
         case .jwt(let provider):

@@ -142,7 +142,7 @@ final class LoopAuth {
         guard parts.count == 2, !parts[0].isEmpty, let index = UInt64(parts[1]),
             parts[1] == String(index)
         else { throw CallFailure(.invalidAuthToken) }
-        let digest = SecretDigest.of(Array(parts[0].utf8))
+        let digest = SHA256.of(Array(parts[0].utf8))
         // Read `applied` before the store; in the other order, a login applied in between would look invalid.
         let isAhead = index > status.applied
         let row: AuthTokenRow?

@@ -64,7 +64,7 @@ package final class V2Logins {
         }
         let revision = router.auth.state.revision
         if self.revision != revision { (tokens, self.revision) = ([:], revision) }
-        let digest = SecretDigest.of(Array(authorization.utf8))
+        let digest = SHA256.of(Array(authorization.utf8))
         if let token = tokens[digest] {
             let known = check(V2Client(credentials: Credentials(token: token), load: load))
             if case .success = known {

@@ -43,15 +43,11 @@ package struct ProxySettings: Sendable {
         guard scheme.lowercased() == "http", let address = parts.last else { return nil }
         let url: WebURL
         do throws(ValueError) { url = try WebURL("http://\(address)") } catch { return nil }
-        var encoded: [UInt8] = []
         let login = ArraySlice(parts.dropLast().joined(separator: "@").utf8)
-        PercentDecoding(login, plusIsSpace: false).bytes.withUnsafeBytes {
-            Base64.encode($0, into: &encoded)
-        }
+        let encoded = Base64.text(PercentDecoding(login, plusIsSpace: false).bytes)
         return Proxy(
             host: url.host, port: url.port,
-            authorization: encoded.isEmpty
-                ? nil : "Basic \(String(decoding: encoded, as: UTF8.self))")
+            authorization: encoded.isEmpty ? nil : "Basic \(encoded)")
     }
 
     /// The proxy for a server; nil for loopback addresses and for hosts that NO_PROXY lists.

@@ -35,6 +35,12 @@ package enum Base64 {
         }
     }
 
+    package static func text(_ bytes: [UInt8]) -> String {
+        var text: [UInt8] = []
+        bytes.withUnsafeBytes { encode($0, into: &text) }
+        return String(decoding: text, as: UTF8.self)
+    }
+
     /// Returns nil if `text` is not valid base64.
     package static func decode(_ text: [UInt8]) -> [UInt8]? {
         var bytes: [UInt8] = []

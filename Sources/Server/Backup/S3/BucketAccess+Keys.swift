@@ -57,12 +57,10 @@ extension BucketAccess {
             if !signer.sessionToken.isEmpty {
                 headers.append(("x-amz-security-token", signer.sessionToken))
             }
-            let digest = SHA256()
-            digest.update(Array(form.utf8))
             // Services other than S3 sign the path encoded a second time.
             let request = S3Signature.Request(
                 method: "POST", path: S3Signature.encoded("\(role.service.path)/", allowing: "/"),
-                headers: headers, bodyDigest: SHA256.text(digest.finish()))
+                headers: headers, bodyDigest: SHA256.text(SHA256.of(Array(form.utf8))))
             let signature = S3Signature(
                 keyID: signer.id, secret: signer.secret, region: region, service: "sts")
             headers.append(("authorization", signature.authorization(of: request, at: now)))

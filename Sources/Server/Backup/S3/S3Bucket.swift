@@ -219,17 +219,13 @@ struct S3Bucket {
             if let replacementKey { replacementKey } else {
                 try credentials.key(stopping: stopping)
             }
-        let digest = SHA256()
-        digest.update(body)
-        let (now, bodyDigest) = (LogTimestamp.now().compact, SHA256.text(digest.finish()))
+        let (now, bodyDigest) = (LogTimestamp.now().compact, SHA256.text(SHA256.of(body)))
         var headers = [
             ("host", target.hostHeader), ("x-amz-content-sha256", bodyDigest), ("x-amz-date", now),
         ]
         // Buckets with Object Lock require Content-MD5.
         if method == "PUT", let checksum = MD5.of(body) {
-            var text: [UInt8] = []
-            checksum.withUnsafeBytes { Base64.encode($0, into: &text) }
-            headers.append(("content-md5", String(decoding: text, as: UTF8.self)))
+            headers.append(("content-md5", Base64.text(checksum)))
         }
         if !key.sessionToken.isEmpty { headers.append(("x-amz-security-token", key.sessionToken)) }
         if method == "PUT" && query.isEmpty || query.first?.name == "uploads" {

@@ -34,7 +34,7 @@ struct S3Signature {
             + request.headers.map { "\($0.name):\($0.value)" } + ["", names, request.bodyDigest]
         let day = String(time.prefix(8))
         let scope = "\(day)/\(region)/\(service)/aws4_request"
-        let digest = SHA256.text(SecretDigest.of(Array(lines.joined(separator: "\n").utf8)))
+        let digest = SHA256.text(SHA256.of(Array(lines.joined(separator: "\n").utf8)))
         let text = "AWS4-HMAC-SHA256\n\(time)\n\(scope)\n\(digest)"
         var key = Array("AWS4\(secret)".utf8)
         for word in [day, region, service, "aws4_request", text] {

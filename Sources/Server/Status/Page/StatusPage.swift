@@ -37,11 +37,7 @@ struct StatusPage {
         + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     private static func source(_ text: String) -> String {
-        let hash = SHA256()
-        hash.update(Array(text.utf8))
-        var encoded: [UInt8] = []
-        hash.finish().withUnsafeBytes { Base64.encode($0, into: &encoded) }
-        return "'sha256-\(String(decoding: encoded, as: UTF8.self))'"
+        "'sha256-\(Base64.text(SHA256.of(Array(text.utf8))))'"
     }
 
     static func owns(_ path: String) -> Bool { path == "/" || path == dataPath }

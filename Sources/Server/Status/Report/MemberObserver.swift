@@ -244,9 +244,8 @@ final class MemberObserver: Sendable {
     /// A hash of `text` keyed with the incarnation, so that all members agree on it but outsiders cannot guess the
     /// text.
     private func digest(of text: String) -> UInt64 {
-        let hash = SHA256()
-        hash.update(Array("\(status.incarnation) \(text)".utf8))
-        return hash.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        let hash = SHA256.of(Array("\(status.incarnation) \(text)".utf8))
+        return hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }
 
