@@ -14,15 +14,20 @@ package enum Console {
     package static func write(
         _ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO
     ) -> Bool {
+        writeAll(bytes, to: descriptor) == bytes.count
+    }
+
+    /// Writes all bytes, retrying short writes; returns the count written, which is less after an error (see errno).
+    package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int {
         var done = 0
         while done < bytes.count {
             let count = bytes[done...].withUnsafeBytes {
                 Glibc.write(descriptor, $0.baseAddress, $0.count)
             }
-            guard count > 0 || errno == EINTR else { return false }
+            guard count > 0 || errno == EINTR else { break }
             done += max(0, count)
         }
-        return true
+        return done
     }
 
     package static func warn(_ text: String) {

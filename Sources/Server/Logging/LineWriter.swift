@@ -6,6 +6,7 @@
 
 internal import Glibc
 internal import Machine
+internal import Offline
 internal import Settings
 internal import Storage
 internal import Synchronization
@@ -177,6 +178,6 @@ final class LineWriter: @unchecked Sendable {
     private static let fileBytesMax = 256 << 10
 
     private func put(_ bytes: [UInt8]) -> Bool {
-        file?.write(bytes) ?? (RotatingFile.writeAll(bytes, to: descriptor) == bytes.count)
+        file?.write(bytes) ?? (Console.writeAll(bytes, to: descriptor) == bytes.count)
     }
 }

@@ -2,6 +2,7 @@
 // Belongs here: opening, rotating by size, reopening after external rotation. Never here: the content of lines.
 
 import Glibc
+internal import Offline
 internal import Settings
 
 /// Why a file could not be opened.
@@ -60,7 +61,7 @@ final class RotatingFile {
     /// A partial write to a regular file is truncated, so that on a full disk the next line does not follow a torn one.
     func write(_ lines: [UInt8]) -> Bool {
         if size > 0, size + lines.count > nextRotation { rotate() }
-        let count = Self.writeAll(lines, to: descriptor)
+        let count = Console.writeAll(lines, to: descriptor)
         guard count == lines.count else {
             truncateLast(count)
             return false
@@ -117,21 +118,5 @@ final class RotatingFile {
             guard lstat(old, &info) == 0 else { return }
             if now - Int64(info.st_mtim.tv_sec) > Int64(days) * 86_400 { unlink(old) }
         }
-    }
-
-    /// Writes all bytes, retrying short writes; returns the count written, which is less after an error (see errno).
-    static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int {
-        var done = 0
-        while done < bytes.count {
-            let count = bytes[done...].withUnsafeBytes {
-                Glibc.write(descriptor, $0.baseAddress, $0.count)
-            }
-            if count >= 0 {
-                done += count
-            } else if errno != EINTR {
-                break
-            }
-        }
-        return done
     }
 }
