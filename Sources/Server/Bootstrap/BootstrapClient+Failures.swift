@@ -1,6 +1,7 @@
 // BootstrapClient+Failures.swift: diagnoses a failed handshake with a peer.
 // Belongs here: reconnecting without verification to see the certificate. Never here: sending data to such a peer.
 
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Transport
@@ -23,7 +24,7 @@ extension BootstrapClient {
         let target = ClientTarget(host: address ?? url.host, port: url.port, tls: tls?.clientTLS)
         let deadline = MonotonicClock.nanoseconds + Self.inspectionNanoseconds
         let results = Parallel.map([target], until: deadline) {
-            $0.servedCertificate(speaking: "martlet-peer/1")
+            $0.servedCertificate(speaking: "\(PeerWire.applicationProtocol)")
         }
         guard case .some(let served) = results[0] else { return nil }
         guard let served else {

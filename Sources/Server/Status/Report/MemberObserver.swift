@@ -1,7 +1,9 @@
 // MemberObserver.swift: collects this member's report from its status, metrics and files.
 // Belongs here: sampling, and filling in the report. Never here: querying peers (ReportExchange.swift), diagnosis
-// (Status/Diagnosis). Only `refresh` rereads files, and never on the replica's loop.
+// (Diagnostics). Only `refresh` rereads files, and never on the replica's loop.
 
+internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Member
@@ -242,9 +244,8 @@ final class MemberObserver: Sendable {
     /// A hash of `text` keyed with the incarnation, so that all members agree on it but outsiders cannot guess the
     /// text.
     private func digest(of text: String) -> UInt64 {
-        let hash = SHA256()
-        hash.update(Array("\(status.incarnation) \(text)".utf8))
-        return hash.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        let hash = SHA256.of(Array("\(status.incarnation) \(text)".utf8))
+        return hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }
 
