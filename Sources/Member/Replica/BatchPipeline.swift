@@ -61,7 +61,7 @@ struct ProposedBatch {
     fileprivate(set) var responseBytes = 0
 }
 
-/// The batches whose outcome is not yet known. The pipeline outlives a leadership term, as its orphans do.
+/// The batches whose outcome is not yet known; the pipeline outlives a leadership term, as its orphans do.
 ///
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. Orphans never return to flight.
