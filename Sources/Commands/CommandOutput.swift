@@ -78,8 +78,7 @@ extension OutputRow.Value {
         case .number(let value): "\(value)"
         case .size(let bytes): "\(bytes)"
         case .hash(let value): "\(value)"
-        case .text(let text):
-            "\"\(text.filter { $0 != "\"" && $0 != "\\" && !$0.isNewline })\""
+        case .text(let text): JSONText.quoted(text)
         }
     }
 }
