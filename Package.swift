@@ -132,7 +132,8 @@ let package = Package(
             name: "Query", dependencies: ["Storage", "Etcd", "CSQLite"], path: "Sources/Query",
             swiftSettings: strict),
         .target(
-            name: "Services", dependencies: ["Member", "Storage", "Calls", "Etcd", "Query"],
+            name: "Services",
+            dependencies: ["Member", "Raft", "Storage", "Calls", "Etcd", "Query"],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",

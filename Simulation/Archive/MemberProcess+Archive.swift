@@ -26,7 +26,7 @@ extension MemberProcess {
             ) { _ in }
         self.archiver = archiver
         var hasMore = false
-        if status.leader == node.identity.memberID, status.incarnation != 0 {
+        if status.leader == node.identity.member, status.incarnation != 0 {
             do throws(ArchiveError) {
                 hasMore = try archiver.step(
                     at: Archiver.StepContext(

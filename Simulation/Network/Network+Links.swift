@@ -3,6 +3,7 @@
 // Source: Transport/Peer/PeerLink.swift and PeerLimits.swift; Server/Peers/PeerNetwork.swift.
 
 import Calls
+import Raft
 import Storage
 
 @testable import Member
@@ -127,15 +128,17 @@ extension Network {
             link.hello = hello
             switch link.channel {
             case .log:
-                dialer.add(.connected(link.accepted.member))
-                acceptor.add(.connected(hello.from))
-                acceptor.add(.peerReportedLog(hello.from, lastIndex: hello.history.lastIndex))
+                dialer.add(.connected(MemberID(link.accepted.member)))
+                acceptor.add(.connected(MemberID(hello.from)))
+                acceptor.add(
+                    .peerReportedLog(MemberID(hello.from), lastIndex: hello.history.lastIndex))
             case .forward:
                 link.checksTerm = true
                 #if SIMULATION
                     link.checksTerm = !acceptor.settings.isFirstRelease
                 #endif
-                dialer.add(.forwardReady(link.accepted.member, checksTerm: link.checksTerm))
+                dialer.add(
+                    .forwardReady(MemberID(link.accepted.member), checksTerm: link.checksTerm))
             }
             dialBack(link)
             if acceptor.directory.isProvisionalPeer(hello.from) {
@@ -157,9 +160,9 @@ extension Network {
         let acceptor = world.nodes[link.acceptor]
         switch link.channel {
         case .log:
-            dialer.process?.add(.disconnected(link.accepted.member))
-            acceptor.running(link.accepted.process)?.add(.disconnected(dialer.identity.memberID))
-        case .forward: dialer.process?.add(.forwardLost(link.accepted.member))
+            dialer.process?.add(.disconnected(MemberID(link.accepted.member)))
+            acceptor.running(link.accepted.process)?.add(.disconnected(dialer.identity.member))
+        case .forward: dialer.process?.add(.forwardLost(MemberID(link.accepted.member)))
         }
         dial(link, after: 0)
     }
@@ -219,8 +222,8 @@ extension Network {
         let gone = world.nodes[link.dialer == other ? link.acceptor : link.dialer].identity.memberID
         world.nodes[other].process?.after(microseconds: delay) { [self] process in
             switch link.channel {
-            case .log: process.add(.disconnected(gone))
-            case .forward where link.dialer == other: process.add(.forwardLost(gone))
+            case .log: process.add(.disconnected(MemberID(gone)))
+            case .forward where link.dialer == other: process.add(.forwardLost(MemberID(gone)))
             case .forward: break
             }
             if link.dialer == other { dial(link, after: 0) }

@@ -261,7 +261,8 @@ final class Network {
     private func receiveRequests(
         _ bytes: [UInt8], from member: UInt64, by process: MemberProcess
     ) throws(WireError) {
-        let refusals = try ReplicaRequest.take(forwarded: bytes, from: member, process.add)
+        let refusals = try ReplicaRequest.take(
+            forwarded: bytes, from: MemberID(member), process.add)
         if !refusals.isEmpty { respond(refusals, from: process, to: member) }
     }
 }

@@ -38,18 +38,18 @@ final class ProcessOutput: ReplicaOutput {
     }
 
     func send(_ message: Message) {
-        traffic[slot(of: message.to.rawValue)].add(message)
+        traffic[slot(of: message.to)].add(message)
     }
 
-    func forward(_ requests: [ForwardedRequest], to member: UInt64) {
+    func forward(_ requests: [ForwardedRequest], to member: MemberID) {
         traffic[slot(of: member)].requests += requests
     }
 
-    func respond(_ response: ForwardedResponse, to member: UInt64) {
+    func respond(_ response: ForwardedResponse, to member: MemberID) {
         traffic[slot(of: member)].responses.append(response)
     }
 
-    func disconnect(_ member: UInt64) {
+    func disconnect(_ member: MemberID) {
         traffic[slot(of: member)].disconnectsAfterward = true
     }
 
@@ -57,22 +57,23 @@ final class ProcessOutput: ReplicaOutput {
         process?.respond(content, toJoiner: number)
     }
 
-    func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
-        process?.fetchSnapshot(from: member, corruption: nil, reaching: index)
+    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
+        process?.fetchSnapshot(from: member.rawValue, corruption: nil, reaching: index)
     }
 
-    func fetchSnapshot(from member: UInt64) {
-        process?.fetchSnapshot(from: member, corruption: nil)
+    func fetchSnapshot(from member: MemberID) {
+        process?.fetchSnapshot(from: member.rawValue, corruption: nil)
     }
 
-    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
+    func repair(_ corruption: Corruption, from member: MemberID) -> Bool {
         #if SIMULATION
             // That bug affects only full snapshots, which are rare with page-level repair, so force one.
             if StorageBug.planted == .snapshotNotProved {
-                return process?.fetchSnapshot(from: member, corruption: .everything) ?? false
+                return process?.fetchSnapshot(from: member.rawValue, corruption: .everything)
+                    ?? false
             }
         #endif
-        return process?.fetchSnapshot(from: member, corruption: corruption) ?? false
+        return process?.fetchSnapshot(from: member.rawValue, corruption: corruption) ?? false
     }
 
     /// Traces when a running member loses leadership; `report` traces elections.
@@ -80,7 +81,7 @@ final class ProcessOutput: ReplicaOutput {
         switch event {
         case .becameLeader: isLeading = true
         case .leaderChanged(let term, let leader)
-        where isLeading && leader != process.node.identity.memberID:
+        where isLeading && leader != process.node.identity.member:
             isLeading = false
             process.world.note(.deposed, process.node.machine, term)
         default: break
@@ -93,15 +94,19 @@ final class ProcessOutput: ReplicaOutput {
         world.marks.note(event)
         checkDisk(of: process.node, after: event)
         switch event {
-        case .corrupt, .repaired, .logCorrupt, .transferringLeadership, .requestFailed, .diskFull,
-            .compacted:
+        case .corrupt, .repaired, .logCorrupt, .requestFailed, .diskFull, .compacted:
             world.note(.reported, process.node.machine, 0, 0, "\(event)")
+        case .transferringLeadership(let target, let reason):
+            let text =
+                "transferringLeadership(to: \(target.rawValue), reason: \(reason.debugDescription))"
+            world.note(.reported, process.node.machine, 0, 0, text)
         case .otherIncarnation:
             world.fail(
                 "incarnation", "a member mistook a peer's data for another cluster incarnation")
         case .logWentBackwards(let member, _, _):
             process.node.regressionsSeen += 1
-            guard world.machine(of: member).map({ world.nodes[$0].isWiped }) == false else { break }
+            guard world.machine(of: member.rawValue).map({ world.nodes[$0].isWiped }) == false
+            else { break }
             world.fail(
                 "log regression", "the log of member \(member.idText) seems to have gone backwards")
         default: break
@@ -131,7 +136,7 @@ final class ProcessOutput: ReplicaOutput {
             {
                 process.allow(reason)
             }
-        case .leaderChanged(term: _, leader: 0):
+        case .leaderChanged(term: _, leader: nil):
             world.network.lostLeader(process)
             world.awaitEnds(ofStreamsOn: process)
         case .removed: process.ending = .removed
@@ -161,7 +166,7 @@ final class ProcessOutput: ReplicaOutput {
             "sound disk", "\(node.name) reported a failure on a disk that never failed: \(event)")
     }
 
-    private func slot(of member: UInt64) -> Int {
+    private func slot(of member: MemberID) -> Int {
         if let found = traffic.firstIndex(where: { $0.member == member }) { return found }
         traffic.append(PeerTraffic(member: member))
         return traffic.count - 1
@@ -188,12 +193,12 @@ final class ProcessOutput: ReplicaOutput {
                 }
             }
             if !part.requests.isEmpty {
-                network.forward(part.requests, from: process, to: part.member)
+                network.forward(part.requests, from: process, to: part.member.rawValue)
             }
             if !part.responses.isEmpty {
-                network.respond(part.responses, from: process, to: part.member)
+                network.respond(part.responses, from: process, to: part.member.rawValue)
             }
-            if part.disconnectsAfterward { network.reset(part.member, by: process) }
+            if part.disconnectsAfterward { network.reset(part.member.rawValue, by: process) }
             part.removeAll()
             if traffic[slot].isEmpty { swap(&part, &traffic[slot]) }
         }

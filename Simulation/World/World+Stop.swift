@@ -53,5 +53,5 @@ extension World {
 }
 
 extension MemberProcess {
-    fileprivate var leads: Bool { status.leader == node.identity.memberID }
+    fileprivate var leads: Bool { status.leader == node.identity.member }
 }

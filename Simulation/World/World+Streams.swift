@@ -24,7 +24,7 @@ extension World {
         // A slow disk may stall a member that has little memory for pages. It stays stalled until it catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
         if process.status.isStalled, setup.memoryLimits != nil, wasSlow { return }
-        let isLeaderMissing = needsLeader && process.status.leader == 0
+        let isLeaderMissing = needsLeader && process.status.leader == nil
         guard process.acceptsCalls, !process.status.isLearner, process.node.disk.isHealthy,
             !isLeaderMissing
         else { return }

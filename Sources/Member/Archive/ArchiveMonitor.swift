@@ -3,6 +3,7 @@
 // The lag is the time since the archive was last known to be complete, so it grows when reports stop.
 
 package import Etcd
+package import Raft
 internal import Storage
 
 /// One member's view of the archive.
@@ -12,8 +13,8 @@ package struct ArchiveMonitor: Sendable {
     /// How long a report counts as current.
     private static let freshMilliseconds = 3 * reportMilliseconds
 
-    private let member: UInt64
-    private var reports: [(member: UInt64, progress: ArchiveProgress, received: Tick)] = []
+    private let member: MemberID
+    private var reports: [(member: MemberID, progress: ArchiveProgress, received: Tick)] = []
     /// The latest progress of any writer, including this member.
     private var known = ArchiveProgress.empty
     private var completeAt: Tick
@@ -29,12 +30,12 @@ package struct ArchiveMonitor: Sendable {
     /// True if the cluster has recorded a backup location but this member has no backup flags.
     package private(set) var lacksFlags = false
 
-    package init(member: UInt64, now: Tick) { (self.member, completeAt) = (member, now) }
+    package init(member: MemberID, now: Tick) { (self.member, completeAt) = (member, now) }
 
-    package mutating func receive(_ progress: ArchiveProgress, from sender: UInt64, now: Tick) {
+    package mutating func receive(_ progress: ArchiveProgress, from sender: MemberID, now: Tick) {
         reports.removeAll { $0.member == sender || now.since($0.received) > Self.freshMilliseconds }
         reports.append((sender, progress, now))
-        guard progress.writer == sender, !isWriter else { return }
+        guard progress.writer == sender.rawValue, !isWriter else { return }
         known = progress
         if let unreported, progress.revision >= unreported.revision { self.unreported = nil }
         let lag = min(progress.lagMilliseconds, now.milliseconds)
@@ -47,7 +48,7 @@ package struct ArchiveMonitor: Sendable {
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
         (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
-        (known.writer, known.revision) = (member, revision)
+        (known.writer, known.revision) = (member.rawValue, revision)
         if let moment { completeAt = max(completeAt, moment) }
     }
 
@@ -57,11 +58,11 @@ package struct ArchiveMonitor: Sendable {
     ///   - record: the cluster's archive record if this member has no backup flags, and otherwise nil.
     ///   - state: the hash and the revision of this member's database.
     package mutating func noteIdle(
-        record: ArchiveRecord?, leader: UInt64, state: (hash: UInt64, revision: Int64), now: Tick
+        record: ArchiveRecord?, leader: MemberID?, state: (hash: UInt64, revision: Int64), now: Tick
     ) {
         lacksFlags = record?.location.isEmpty == false
         (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
-        leaderSendsNoReports = leader != 0 && !hasReports(from: leader, now: now)
+        leaderSendsNoReports = leader != nil && !hasReports(from: leader, now: now)
         if !isExpected || leaderSendsNoReports || known.hash == state.hash { completeAt = now }
         if record?.hasMemberChains != true {
             unreported = nil
@@ -71,7 +72,7 @@ package struct ArchiveMonitor: Sendable {
     }
 
     /// Whether `sender` is this member or has reported recently; releases up to b88ff637 never report.
-    package func hasReports(from sender: UInt64, now: Tick) -> Bool {
+    package func hasReports(from sender: MemberID?, now: Tick) -> Bool {
         sender == member || freshReports(now).contains { $0.member == sender }
     }
 
@@ -81,7 +82,7 @@ package struct ArchiveMonitor: Sendable {
     }
 
     private func freshReports(_ now: Tick) -> [(
-        member: UInt64, progress: ArchiveProgress, received: Tick
+        member: MemberID, progress: ArchiveProgress, received: Tick
     )] {
         reports.filter { now.since($0.received) <= Self.freshMilliseconds }
     }
@@ -93,7 +94,8 @@ package struct ArchiveMonitor: Sendable {
             progress.lagMilliseconds = max(progress.lagMilliseconds, known.lagMilliseconds)
             return progress
         }
-        let writers = freshReports(now).filter { $0.progress.writer == $0.member }.map(\.progress)
+        let writers = freshReports(now).filter { $0.progress.writer == $0.member.rawValue }.map(
+            \.progress)
         if var best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) {
             best.lagMilliseconds = max(best.lagMilliseconds, now.since(unreported?.since ?? now))
             return best

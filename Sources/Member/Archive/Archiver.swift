@@ -64,7 +64,7 @@ package final class Archiver {
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
             (self.now, self.clocks) = (now, clocks)
-            (isSoleVoter, hasLeader) = (status.readsLocally, status.leader != 0)
+            (isSoleVoter, hasLeader) = (status.readsLocally, status.leader != nil)
         }
     }
 

@@ -11,7 +11,7 @@
 
 internal import Calls
 package import Etcd
-internal import Raft
+package import Raft
 
 package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable {
     package var elements: [Element]
@@ -213,7 +213,7 @@ extension ForwardedRequestFields {
     }
 
     /// Decodes the request, with the forwarding member as its origin.
-    func request(from member: UInt64) throws(WireError) -> ReplicaRequest {
+    func request(from member: MemberID) throws(WireError) -> ReplicaRequest {
         var request = ReplicaRequest(
             origin: .member(member, sequence: sequence), body: try body(), byteCount: message.count,
             principal: principal)
@@ -366,7 +366,7 @@ extension ReplicaRequest {
     ///
     /// - Parameter add: enqueues the requests, and leaves the rejected ones in the array.
     package static func take(
-        forwarded bytes: [UInt8], from member: UInt64, _ add: (inout [ReplicaRequest]) -> Void
+        forwarded bytes: [UInt8], from member: MemberID, _ add: (inout [ReplicaRequest]) -> Void
     ) throws(WireError) -> [ForwardedResponse] {
         let list = try WireList<ForwardedRequestFields>(decoding: bytes)
         var requests: [ReplicaRequest] = []

@@ -117,7 +117,7 @@ package final class PeerDirectory {
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.id) }
         // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
         provisionalPeers.removeAll { peer in
-            peer.id != status.leader || removed.contains(peer.id)
+            peer.id != status.leader?.rawValue ?? 0 || removed.contains(peer.id)
                 || urls(of: peer.id).contains { peer.peerURLs.contains($0) }
         }
         checkOwnURL()
@@ -207,7 +207,7 @@ package final class PeerDirectory {
         response.hasParticipated = hasTakenPart
         guard isKnown else { return response }
         // A new leader's member table may be stale until an entry of its own term is committed.
-        response.mayBeStale = status.leader != ownID || status.appliedTerm != status.term
+        response.mayBeStale = status.leader?.rawValue != ownID || status.appliedTerm != status.term
         response.members = rows.map(WireMember.init)
         response.isRemoved = request.memberID != 0 && removed.contains(request.memberID)
         return response
@@ -224,7 +224,7 @@ package final class PeerDirectory {
             $0.peerURLs = members.first { $0.id == identity.memberID }?.peerURLs ?? []
             $0.clusterID = identity.clusterID
             $0.challenge = challenge
-            $0.hasNoLeader = status.leader == 0
+            $0.hasNoLeader = status.leader == nil
         }
     }
 
@@ -260,7 +260,7 @@ package final class PeerDirectory {
         let known = urls(of: hello.from)
         let check = CloneCheck(
             listedURLs: known, connectedFrom: connectedFrom,
-            isOnlyOtherVoter: status.leader == 0 && isOnlyOtherVoter(hello.from))
+            isOnlyOtherVoter: status.leader == nil && isOnlyOtherVoter(hello.from))
         if let text = check.refusal(of: hello) { return .refuse(.unknownMember, text) }
         let hasNewURL = !known.contains(hello.url) && isCredible(hello)
         let urls = hasNewURL ? known + [hello.url] : known
@@ -326,7 +326,9 @@ package final class PeerDirectory {
     private func isCredible(_ hello: PeerHello) -> Bool {
         let leader = status.leader
         let incarnation = status.incarnation
-        guard leader == 0 || leader == hello.from, !hello.url.isEmpty else { return false }
+        guard leader == nil || leader?.rawValue == hello.from, !hello.url.isEmpty else {
+            return false
+        }
         let isUpToDate =
             hello.history.last.isAtLeastAsUpToDate(as: status.last) || isOnlyOtherVoter(hello.from)
         guard incarnation != 0 else {

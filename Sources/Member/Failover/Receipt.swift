@@ -81,16 +81,19 @@ extension EntryReceipts {
             writer.message(
                 1,
                 Receipt(
-                    member: member, sequence: sequence, response: Bytes(fits ? response : []),
+                    member: member.rawValue, sequence: sequence,
+                    response: Bytes(fits ? response : []),
                     omitsResponse: !fits))
         }
         self.init(entry: entry, list: writer.take())
     }
 
     /// The receipts of one member's requests; nil if the list is malformed.
-    func receipts(of member: UInt64) -> [Receipt]? {
+    func receipts(of member: MemberID) -> [Receipt]? {
         do throws(WireError) {
-            return try WireList<Receipt>(decoding: list).elements.filter { $0.member == member }
+            return try WireList<Receipt>(decoding: list).elements.filter {
+                $0.member == member.rawValue
+            }
         } catch {
             return nil
         }

@@ -40,9 +40,9 @@ extension Replica {
 
 /// The newest fence from each follower process in the current term.
 struct Fences {
-    private var newest: [(member: UInt64, sequence: UInt64)] = []
+    private var newest: [(member: MemberID, sequence: UInt64)] = []
 
-    mutating func add(_ sequence: UInt64, of member: UInt64) {
+    mutating func add(_ sequence: UInt64, of member: MemberID) {
         guard !isFenced(sequence, of: member) else { return }
         newest.removeAll {
             $0.member == member && StartNumber.isEarlier($0.sequence, than: sequence)
@@ -51,7 +51,7 @@ struct Fences {
     }
 
     /// Whether a request was sent before a fence.
-    func isFenced(_ sequence: UInt64, of member: UInt64) -> Bool {
+    func isFenced(_ sequence: UInt64, of member: MemberID) -> Bool {
         newest.contains {
             $0.member == member && StartNumber.isEarlier(sequence, than: $0.sequence)
         }

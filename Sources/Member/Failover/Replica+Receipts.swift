@@ -64,7 +64,7 @@ extension Replica {
 
     private func settleForwarded(by entry: EntryID) {
         let found = status.receipts.withLock { $0[entry] }
-        guard let receipts = found?.receipts(of: settings.identity.memberID) else {
+        guard let receipts = found?.receipts(of: node.id) else {
             #if SIMULATION
                 if ServerBug.missingReceiptsIgnored.isPlanted { return }
             #endif

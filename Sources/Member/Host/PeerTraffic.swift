@@ -4,14 +4,14 @@
 package import Raft
 
 package struct PeerTraffic {
-    package let member: UInt64
+    package let member: MemberID
     package var messages: [Message] = []
     package var requests: [ForwardedRequest] = []
     package var responses: [ForwardedResponse] = []
     /// Whether to close the connections to the peer after sending.
     package var disconnectsAfterward = false
 
-    package init(member: UInt64) { self.member = member }
+    package init(member: MemberID) { self.member = member }
 
     /// Appends a message, replacing the previous one if the new message supersedes it.
     package mutating func add(_ message: Message) {

@@ -71,7 +71,7 @@ extension Replica {
         let decision = role.followerState?.oversized?.decide(
             now: now, electionTimeout: electionTimeout)
         if decision == .fetchSnapshot {
-            output.fetchSnapshot(from: message.from.rawValue, reaching: entry.index.rawValue)
+            output.fetchSnapshot(from: message.from, reaching: entry.index.rawValue)
         }
         return decision != .accept
     }

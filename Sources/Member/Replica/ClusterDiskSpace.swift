@@ -68,7 +68,7 @@ struct ClusterDiskSpace {
     /// Whether this disk is nearly full, or that of any of these members is full.
     func isAnyNearlyFull(of members: [MemberRow]) -> Bool {
         space.isNearlyFull
-            || fullMembers.contains { full in members.contains { $0.id == full.rawValue } }
+            || fullMembers.contains { full in members.contains { $0.member == full } }
     }
 
     /// Recomputes `isFull` and `canCommit`; returns whether `isFull` changed.

@@ -10,7 +10,7 @@ struct LeadershipTransfers {
     private static let callersMax = 100
 
     /// A waiting request, and the member that it wants as leader.
-    typealias Caller = (origin: RequestOrigin, target: UInt64)
+    typealias Caller = (origin: RequestOrigin, target: MemberID)
 
     private var current: (began: Tick, callers: [Caller])?
     /// The targets of transfers that this member initiated, most recent last.

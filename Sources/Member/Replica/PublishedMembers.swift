@@ -9,7 +9,7 @@ internal import Storage
 struct PublishedMembers {
     /// The Raft message connections to one peer; exists only while at least one is open.
     private struct Contact {
-        let member: UInt64
+        let member: MemberID
         /// The number of open connections; each side dials one, and a hung connection may briefly outlive its
         /// replacement.
         var connections: Int
@@ -84,7 +84,7 @@ struct PublishedMembers {
 
     // MARK: peers
 
-    mutating func connected(_ member: UInt64, now: Tick) {
+    mutating func connected(_ member: MemberID, now: Tick) {
         if let index = contacts.firstIndex(where: { $0.member == member }) {
             contacts[index].connections += 1
             contacts[index].format = nil
@@ -93,7 +93,7 @@ struct PublishedMembers {
         }
     }
 
-    mutating func disconnected(_ member: UInt64, now: Tick) {
+    mutating func disconnected(_ member: MemberID, now: Tick) {
         guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[index].connections -= 1
         contacts[index].since = now
@@ -102,17 +102,17 @@ struct PublishedMembers {
     }
 
     /// Records the newest format that a member accepts.
-    mutating func note(_ format: StoreFormat, of member: UInt64) {
+    mutating func note(_ format: StoreFormat, of member: MemberID) {
         guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[index].format = format
     }
 
     /// The newest format that a member accepts; nil if that is not known.
-    func format(of member: UInt64) -> StoreFormat? {
+    func format(of member: MemberID) -> StoreFormat? {
         contacts.first { $0.member == member }?.format
     }
 
-    func contact(with member: UInt64, isResponsive: Bool, now: Tick) -> ClusterView.Contact {
+    func contact(with member: MemberID, isResponsive: Bool, now: Tick) -> ClusterView.Contact {
         guard let contact = contacts.first(where: { $0.member == member }) else { return .none }
         guard isResponsive else { return .unresponsive }
         return now.since(contact.since) >= ClusterView.steadyMilliseconds ? .steady : .recent

@@ -1,6 +1,7 @@
 // Repair.swift: the known corruption in this member's database, and the progress of its repair.
 // Belongs here: that state, and which peer to ask next. Never here: reacting to corruption (Replica+Corruption.swift).
 
+internal import Raft
 package import Storage
 
 /// The part of the database that is known to be corrupt.
@@ -57,7 +58,7 @@ struct Repair {
     }
 
     /// The member to ask next, in round-robin order.
-    func source(among members: [UInt64]) -> UInt64? {
+    func source(among members: [MemberID]) -> MemberID? {
         members.isEmpty ? nil : members[attempts % members.count]
     }
 

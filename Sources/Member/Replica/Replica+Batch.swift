@@ -237,9 +237,9 @@ extension Replica {
     }
 
     /// The member ID for the response header (G4).
-    func member(respondingTo origin: RequestOrigin) -> UInt64 {
+    func member(respondingTo origin: RequestOrigin) -> MemberID {
         if case .member(let member, _) = origin { return member }
-        return settings.identity.memberID
+        return node.id
     }
 
     /// Proposes the batch's changes to Raft.

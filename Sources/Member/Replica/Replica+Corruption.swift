@@ -73,12 +73,12 @@ extension Replica {
     ///
     /// A member that could not read the membership asks the leader and the initial members. Both are needed: there may
     /// be no leader without this member's vote, and the leader may not be an initial member.
-    private var repairSources: [UInt64] {
-        let known = node.membership.members.map(\.rawValue)
-        let others = (known.isEmpty ? settings.initialMembers.map(\.id) : known).filter {
-            $0 != settings.identity.memberID
+    private var repairSources: [MemberID] {
+        let known = node.membership.members
+        let others = (known.isEmpty ? settings.initialMembers.map(\.member) : known).filter {
+            $0 != node.id
         }
-        guard let leader = node.leader?.rawValue, leader != settings.identity.memberID else {
+        guard let leader = node.leader, leader != node.id else {
             return others
         }
         return [leader] + others.filter { $0 != leader }

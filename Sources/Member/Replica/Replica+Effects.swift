@@ -33,10 +33,10 @@ extension Replica {
         for request in effects.needEntries { try load(request) }
         if let offer = effects.snapshotOffered {
             noteSnapshotOffer(reaching: offer.reaching)
-            output.fetchSnapshot(from: offer.from.rawValue)
+            output.fetchSnapshot(from: offer.from)
         }
         if let outcome = effects.transfer { noteTransfer(outcome) }
-        for member in effects.unresponsive { output.disconnect(member.rawValue) }
+        for member in effects.unresponsive { output.disconnect(member) }
     }
 
     private func save(_ effects: Effects) throws(StorageError) {
@@ -126,7 +126,7 @@ extension Replica {
         redirectToNewLeader()
         switch change {
         case .becameLeader(let term):
-            status.leader = settings.identity.memberID
+            status.leader = node.id
             role = .leader(Leadership(termStart: node.last.index, since: now))
             // Send now, so that the followers and the local log writer persist the term's first entry while this member
             // opens the tip.
@@ -143,8 +143,8 @@ extension Replica {
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
-        if leader == nil, status.leader != 0 { status.leaderLost = now }
-        status.leader = leader?.rawValue ?? 0
+        if leader == nil, status.leader != nil { status.leaderLost = now }
+        status.leader = leader
         status.readsLocally = false
         forwards.resume()
         output.report(.leaderChanged(term: term.rawValue, leader: status.leader))

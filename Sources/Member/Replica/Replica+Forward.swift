@@ -12,7 +12,7 @@
 
 internal import Calls
 internal import Etcd
-internal import Raft
+package import Raft
 internal import Storage
 
 extension Replica {
@@ -22,11 +22,11 @@ extension Replica {
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
-        forwards.setTarget(to: leader.rawValue, windowBytes: capacity.budget.forwardWindowBytes)
+        forwards.setTarget(to: leader, windowBytes: capacity.budget.forwardWindowBytes)
         let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
         let (frame, expired) = forwards.takeFrame(from: &backlog, heard: heard, now: now)
         expired.forEach(drop)
-        if !frame.isEmpty { output.forward(frame, to: leader.rawValue) }
+        if !frame.isEmpty { output.forward(frame, to: leader) }
     }
 
     private func dropExpired() {
@@ -50,7 +50,7 @@ extension Replica {
     }
 
     /// Handles a broken forwarding connection; only the log can now reveal the outcome of the requests sent on it.
-    package func forwardLost(to member: UInt64) {
+    package func forwardLost(to member: MemberID) {
         #if SIMULATION
             if ServerBug.forwardedTwice.isPlanted {
                 return backlog.append(contentsOf: forwards.takeAll(sentTo: member))
@@ -70,9 +70,9 @@ extension Replica {
                 backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term.rawValue))
             }
         #endif
-        forwards.takeLeaseQueries(exceptTo: leader.rawValue).forEach(requeue)
+        forwards.takeLeaseQueries(exceptTo: leader).forEach(requeue)
         forwards.leaderChanged(
-            to: leader.rawValue, until: now.advanced(milliseconds: formerLeaderMilliseconds))
+            to: leader, until: now.advanced(milliseconds: formerLeaderMilliseconds))
     }
 
     /// How long a response may still come after a leader change, and how long a fence may take.
@@ -88,7 +88,7 @@ extension Replica {
     /// Handles a newly established forwarding connection to a member.
     ///
     /// - Parameter checksTerm: whether that member's release refuses requests that were sent in another term.
-    package func forwardReady(to member: UInt64, checksTerm: Bool) {
+    package func forwardReady(to member: MemberID, checksTerm: Bool) {
         forwards.connected(to: member, checksTerm: checksTerm)
     }
 
@@ -145,13 +145,13 @@ extension Replica {
     // MARK: the leader's side
 
     /// Treats the term and round in a forwarded request as a heartbeat response from its sender.
-    func acknowledged(by member: UInt64, _ sent: SenderState) {
+    func acknowledged(by member: MemberID, _ sent: SenderState) {
         guard sent.term == node.term.rawValue else { return }
         reads.notePeerRequest(now: now)
         guard sent.round > 0 else { return }
         received(
             Message(
-                from: MemberID(member), to: node.id, term: Term(sent.term),
+                from: member, to: node.id, term: Term(sent.term),
                 body: .heartbeatAnswer(round: ReadRound(sent.round))))
     }
 
@@ -165,7 +165,7 @@ extension Replica {
     /// Whether a forwarded request proves that this member is still the leader.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
-        return node.isConfirmed(by: MemberID(member), sentIn: Term(request.sent.term))
+        return node.isConfirmed(by: member, sentIn: Term(request.sent.term))
     }
 
     /// Returns a forwarded request to its sender unexecuted, so that the sender can retry it.

@@ -5,7 +5,7 @@
 // so they can't differ.
 
 internal import Etcd
-internal import Raft
+package import Raft
 package import Storage
 
 extension Replica {
@@ -31,15 +31,15 @@ extension Replica {
     }
 
     /// Records that a member's Raft connection is established.
-    package func connected(_ member: UInt64) {
+    package func connected(_ member: MemberID) {
         publishedMembers.connected(member, now: now)
     }
 
     /// Records that a member's Raft connection broke, which hints to Raft that the member has failed.
-    package func disconnected(_ member: UInt64) {
+    package func disconnected(_ member: MemberID) {
         publishedMembers.disconnected(member, now: now)
         guarded { () throws(StorageError) in
-            try perform(node.step(.peerDisconnected(MemberID(member))))
+            try perform(node.step(.peerDisconnected(member)))
         }
     }
 
@@ -50,7 +50,7 @@ extension Replica {
     func isSameIncarnation(_ member: MemberID, _ incarnation: UInt64) -> Bool {
         if status.isSameIncarnation(incarnation) { return true }
         if publishedMembers.note(otherIncarnation: member) {
-            output.report(.otherIncarnation(of: member.rawValue))
+            output.report(.otherIncarnation(of: member))
         }
         return false
     }
@@ -113,15 +113,15 @@ extension Replica {
     /// The state of the peers, for validating membership changes (K3, K6).
     var clusterView: ClusterView {
         var view = ClusterView(lastIndex: node.durable.rawValue)
-        for row in publishedMembers.rows where row.id != settings.identity.memberID {
-            let progress = node.progress(of: MemberID(row.id))
+        for row in publishedMembers.rows where row.member != node.id {
+            let progress = node.progress(of: row.member)
             view.peers.append(
                 ClusterView.Peer(
                     id: row.id,
                     contact: publishedMembers.contact(
-                        with: row.id, isResponsive: progress?.isActive ?? false, now: now),
+                        with: row.member, isResponsive: progress?.isActive ?? false, now: now),
                     match: progress?.match.rawValue ?? 0,
-                    format: publishedMembers.format(of: row.id)))
+                    format: publishedMembers.format(of: row.member)))
         }
         return view
     }
@@ -171,8 +171,9 @@ extension Replica {
         let ready = publishedMembers.rows.filter { row in
             guard row.role == .joining || row.isLearner && promotesAll else { return false }
             // Skip promotions that would be refused: even a refused request costs a log entry.
-            let id = MemberID(row.id)
-            guard node.isResponsive(id), let progress = node.progress(of: id) else { return false }
+            guard node.isResponsive(row.member), let progress = node.progress(of: row.member) else {
+                return false
+            }
             return progress.match >= mark && isPromotable(row)
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }
@@ -199,7 +200,7 @@ extension Membership {
     /// Creates the Raft configuration that corresponds to the member table.
     init(_ rows: [MemberRow]) {
         self.init(
-            voters: rows.filter { !$0.isLearner }.map { MemberID($0.id) },
-            learners: rows.filter(\.isLearner).map { MemberID($0.id) })
+            voters: rows.filter { !$0.isLearner }.map(\.member),
+            learners: rows.filter(\.isLearner).map(\.member))
     }
 }

@@ -5,10 +5,10 @@ internal import Raft
 
 extension Replica {
     /// Checks the last log index that a member reported on connecting for lost entries.
-    func peerReportedLog(_ member: UInt64, lastIndex: UInt64) {
+    func peerReportedLog(_ member: MemberID, lastIndex: UInt64) {
         guard hasCommittedInTerm,
             let found = regression.check(
-                MemberID(member), endsAt: LogIndex(lastIndex),
+                member, endsAt: LogIndex(lastIndex),
                 committed: EntryID(term: node.term, index: node.commit))
         else { return }
         status.note(lost: regression.lost)
@@ -24,7 +24,7 @@ extension Replica {
         {
             output.report(
                 .logWentBackwards(
-                    member: node.id.rawValue, acknowledged: entry.index.rawValue,
+                    member: node.id, acknowledged: entry.index.rawValue,
                     last: node.last.index.rawValue))
         }
         switch message.body {

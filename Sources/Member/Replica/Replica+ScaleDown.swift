@@ -32,14 +32,15 @@ extension Replica {
         }
         // Require a responsive quorum of the remaining voters, because a host may have failed a moment ago.
         let isResponsive = { (row: MemberRow) in
-            row.id == own || self.node.isResponsive(MemberID(row.id))
+            row.id == own || self.node.isResponsive(row.member)
         }
         guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return }
         guard leaving.id != own else {
             let successor = staying.first { view.contact(with: $0.id) == .steady }
             guard let successor, !transfers.isInProgress else { return }
             return beginTransfer(
-                to: successor.id, for: [], reason: "this member is outside the desired cluster size"
+                to: successor.member, for: [],
+                reason: "this member is outside the desired cluster size"
             )
         }
         do throws(EtcdError) {

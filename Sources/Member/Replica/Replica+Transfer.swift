@@ -9,12 +9,12 @@ internal import Storage
 
 extension Replica {
     /// Transfers leadership to a member, or responds with an error (M9).
-    func transferLeadership(to target: UInt64, for origin: RequestOrigin) {
+    func transferLeadership(to target: MemberID, for origin: RequestOrigin) {
         guard tip != nil else { return fail(origin, .notLeader) }
-        if target == settings.identity.memberID {
+        if target == node.id {
             return deliver(.message([]), to: origin)
         }
-        guard node.membership.voters.contains(MemberID(target)) else {
+        guard node.membership.voters.contains(target) else {
             return fail(origin, .badLeaderTransferee)
         }
         // One transfer runs at a time. A later caller waits for it, and succeeds only if its own target then leads.
@@ -45,16 +45,16 @@ extension Replica {
         }
         guard let best else { return }
         transfers.note(successor: best.member)
-        beginTransfer(to: best.member.rawValue, for: [], reason: reason)
+        beginTransfer(to: best.member, for: [], reason: reason)
     }
 
     func beginTransfer(
-        to target: UInt64, for callers: [LeadershipTransfers.Caller], reason: String
+        to target: MemberID, for callers: [LeadershipTransfers.Caller], reason: String
     ) {
         transfers.begin(now: now, for: callers)
         output.report(.transferringLeadership(to: target, reason: reason))
         guarded { () throws(StorageError) in
-            try perform(node.step(.transferLeadership(to: MemberID(target))))
+            try perform(node.step(.transferLeadership(to: target)))
         }
     }
 
@@ -64,13 +64,13 @@ extension Replica {
     /// Completes a pending transfer once another member leads.
     func settleTransfer() {
         guard let leader = node.leader, leader != node.id else { return }
-        endTransfer(leader: leader.rawValue)
+        endTransfer(leader: leader)
     }
 
     /// Responds to the callers that wait for a leadership transfer.
     ///
     /// - Parameter leader: the new leader; nil if this member still leads.
-    private func endTransfer(leader: UInt64?) {
+    private func endTransfer(leader: MemberID?) {
         for caller in transfers.end() {
             if caller.target == leader {
                 deliver(.message([]), to: caller.origin)

@@ -30,19 +30,19 @@ package protocol ReplicaOutput: AnyObject {
     /// The processor time of the replica's thread.
     var processorMilliseconds: UInt64 { get }
     /// Forwards requests to the leader in order; requests that cannot be sent are reported by `forwardRefused`.
-    func forward(_ requests: [ForwardedRequest], to member: UInt64)
+    func forward(_ requests: [ForwardedRequest], to member: MemberID)
     /// Responds to a request that another member forwarded.
-    func respond(_ respond: ForwardedResponse, to member: UInt64)
+    func respond(_ respond: ForwardedResponse, to member: MemberID)
     /// Closes the connections to a member after flushing them, so that it notices even in an asymmetric partition.
-    func disconnect(_ member: UInt64)
+    func disconnect(_ member: MemberID)
     /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
     /// Starts fetching corrupt pages from a member; returns false if a repair is running or was attempted recently.
-    func repair(_ corruption: Corruption, from member: UInt64) -> Bool
+    func repair(_ corruption: Corruption, from member: MemberID) -> Bool
     /// Starts fetching a snapshot from a member, unless a fetch is already running.
-    func fetchSnapshot(from member: UInt64)
+    func fetchSnapshot(from member: MemberID)
     /// Fetches a member's snapshot only if it includes entry `index`; otherwise `snapshotUseless` is reported.
-    func fetchSnapshot(from member: UInt64, reaching index: UInt64)
+    func fetchSnapshot(from member: MemberID, reaching index: UInt64)
     /// Reports an event to the operator.
     func report(_ event: ReplicaEvent)
     /// Records an activity for metrics.
@@ -223,7 +223,7 @@ package final class Replica {
         else { return }
         if let stamp {
             diskSpace.note(message.from, isFull: stamp.isDiskFull)
-            publishedMembers.note(stamp.acceptedFormat, of: message.from.rawValue)
+            publishedMembers.note(stamp.acceptedFormat, of: message.from)
             keep(stamp.receipts)
             if stamp.capacity != MemberCapacity() {
                 capacity.note(stamp.capacity, of: message.from, among: node.membership.members)
@@ -417,7 +417,7 @@ package final class Replica {
     private func stop(_ error: StorageError) {
         guard failure == nil else { return }
         failure = error
-        status.noteFailure(of: settings.identity.memberID, now: now)
+        status.noteFailure(of: node.id, now: now)
         output.report(.stopped(error))
         for response in pipeline.takeResponses() {
             // The outcome is unknown: only this member stops, and the other members may still commit the batch.

@@ -1,13 +1,14 @@
 // ReplicaEvent.swift: the events that the replica reports to its host.
 // Belongs here: the events. Never here: their handling (ServerNode.swift).
 
+package import Raft
 package import Storage
 
 /// An event that the replica reports to operators.
 package enum ReplicaEvent: Equatable, Sendable {
     case becameLeader(term: UInt64)
-    /// Another member leads; `leader` is 0 if no leader is known.
-    case leaderChanged(term: UInt64, leader: UInt64)
+    /// Another member leads; `leader` is nil if no leader is known.
+    case leaderChanged(term: UInt64, leader: MemberID?)
     case membersChanged([MemberRow], removed: [UInt64])
     /// The database is corrupt.
     case corrupt(StorageError)
@@ -16,12 +17,12 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// Log entries that were retained for lagging members are unreadable and were discarded.
     case logCorrupt(StorageError)
     /// A peer has the same cluster ID but data of another incarnation, so its messages are ignored.
-    case otherIncarnation(of: UInt64)
+    case otherIncarnation(of: MemberID)
     /// A member, this one or another, acknowledged committed entries that its log no longer has.
-    case logWentBackwards(member: UInt64, acknowledged: UInt64, last: UInt64)
+    case logWentBackwards(member: MemberID, acknowledged: UInt64, last: UInt64)
     /// This member was removed from the cluster; the process has to stop.
     case removed
-    case transferringLeadership(to: UInt64, reason: String)
+    case transferringLeadership(to: MemberID, reason: String)
     /// The published state may be read.
     case readable
     /// A request or background work hit a storage error, and its whole batch was discarded.

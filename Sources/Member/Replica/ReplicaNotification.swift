@@ -17,13 +17,13 @@ package enum ReplicaNotification: Sendable {
     /// The leader's responses to forwarded requests.
     case responses([ForwardedResponse])
     /// A member's Raft connection was established, or broke.
-    case connected(UInt64)
-    case disconnected(UInt64)
+    case connected(MemberID)
+    case disconnected(MemberID)
     /// A member has opened its Raft connection and reported its last log index.
-    case peerReportedLog(UInt64, lastIndex: UInt64)
+    case peerReportedLog(MemberID, lastIndex: UInt64)
     /// The forwarding connection to a member was established, broke, or refused the requests with these sequences.
-    case forwardReady(UInt64, checksTerm: Bool)
-    case forwardLost(UInt64)
+    case forwardReady(MemberID, checksTerm: Bool)
+    case forwardLost(MemberID)
     case forwardRefused([UInt64])
     /// A quorum of the initial members is known to be bootstrapping too.
     case bootstrapConfirmed

@@ -56,17 +56,21 @@ package final class SharedStatus: Sendable {
         set { atomicTerm.store(newValue, ordering: .relaxed) }
     }
 
-    /// The leader's member id; 0 if none is known.
-    package var leader: UInt64 {
-        get { atomicLeader.load(ordering: .acquiring) }
+    /// The leader's member id; nil if none is known.
+    package var leader: MemberID? {
+        get {
+            let id = atomicLeader.load(ordering: .acquiring)
+            return id == 0 ? nil : MemberID(id)
+        }
         set {
             // Count first, so that a reader that later sees no leader also sees that there was one.
-            if newValue != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
-            atomicLeader.store(newValue, ordering: .releasing)
+            let id = newValue?.rawValue ?? 0
+            if id != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
+            atomicLeader.store(id, ordering: .releasing)
         }
     }
 
-    /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes 0.
+    /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes nil.
     package var leaderLost: Tick {
         get { Tick(milliseconds: atomicLeaderLost.load(ordering: .relaxed)) }
         set { atomicLeaderLost.store(newValue.milliseconds, ordering: .relaxed) }
@@ -75,7 +79,7 @@ package final class SharedStatus: Sendable {
     /// A number that identifies the current period without a leader; nil while there is a leader.
     package var leaderlessPeriod: Int? {
         let leaderCount = atomicLeaderCount.load(ordering: .acquiring)
-        return leader == 0 ? leaderCount : nil
+        return leader == nil ? leaderCount : nil
     }
 
     /// Whether no leader was known since the process began.
@@ -194,11 +198,11 @@ package final class SharedStatus: Sendable {
     package var hasFailed: Bool { atomicStoreFailed.load(ordering: .acquiring) }
 
     /// Records that this member's store has failed, which also ends its leadership.
-    func noteFailure(of member: UInt64, now: Tick) {
+    func noteFailure(of member: MemberID, now: Tick) {
         readsLocally = false
         if leader == member {
             leaderLost = now
-            leader = 0
+            leader = nil
         }
         atomicStoreFailed.store(true, ordering: .releasing)
     }

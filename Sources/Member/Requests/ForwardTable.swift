@@ -26,7 +26,7 @@ struct ForwardTable {
     private struct Sent {
         let request: ReplicaRequest
         let sequence: UInt64
-        let leader: UInt64
+        let leader: MemberID
         /// Whether the log will show the request's outcome (Replica+Receipts.swift).
         var isTraceable: Bool
         /// Whether this is a light request that was sent although the flow-control window was full.
@@ -66,7 +66,7 @@ struct ForwardTable {
     /// The total cost of the requests in `sent`.
     private var byteCount = 0
     /// The current leader, with the number and bytes of the requests that await its response.
-    private var target: (leader: UInt64, count: Int, byteCount: Int) = (0, 0, 0)
+    private var target: (leader: MemberID, count: Int, byteCount: Int) = (MemberID(0), 0, 0)
     /// Frames without any response yet: the last sequence of each, and when it was sent.
     private var unacknowledgedFrames: [(last: UInt64, sent: Tick)] = []
     /// Forwarding pauses until this time, because no member accepted the last attempt.
@@ -74,7 +74,7 @@ struct ForwardTable {
     /// The earliest time at which a request may have to be failed; nil if no request has a pending failure.
     private(set) var nextDeadline: Tick?
     /// The members that, according to their latest connection, refuse requests from other terms.
-    private var termCheckers: [UInt64] = []
+    private var termCheckers: [MemberID] = []
     /// The log has decided all traceable requests of earlier terms.
     private var settledTerm: UInt64 = 0
     /// A fence that the leader has executed (Replica+Fence.swift), and when another may be sent.
@@ -165,7 +165,7 @@ struct ForwardTable {
     }
 
     /// Sets the current leader, so that requests pending at a former leader no longer occupy the window.
-    mutating func setTarget(to leader: UInt64, windowBytes: Int) {
+    mutating func setTarget(to leader: MemberID, windowBytes: Int) {
         self.windowBytes = windowBytes
         guard leader != target.leader else { return }
         let requests = sent.compactMap { $0 }.filter { $0.leader == leader }
@@ -173,7 +173,7 @@ struct ForwardTable {
         unacknowledgedFrames = []
     }
 
-    mutating func add(_ request: ReplicaRequest, leader: UInt64, bypassesWindow: Bool = false)
+    mutating func add(_ request: ReplicaRequest, leader: MemberID, bypassesWindow: Bool = false)
         -> ForwardedRequest
     {
         let sequence = first + UInt64(sent.count)
@@ -199,7 +199,7 @@ struct ForwardTable {
     }
 
     /// Records whether the peer on a new connection refuses requests from other terms, and ends a pause.
-    mutating func connected(to member: UInt64, checksTerm: Bool) {
+    mutating func connected(to member: MemberID, checksTerm: Bool) {
         resume()
         termCheckers.removeAll { $0 == member }
         if checksTerm { termCheckers.append(member) }
@@ -226,14 +226,14 @@ struct ForwardTable {
 
     /// Removes and returns the requests that were sent to `leader` and satisfy `isWanted`.
     mutating func takeAll(
-        sentTo leader: UInt64, where isWanted: (ReplicaRequest) -> Bool = { _ in true }
+        sentTo leader: MemberID, where isWanted: (ReplicaRequest) -> Bool = { _ in true }
     ) -> [ReplicaRequest] {
         unacknowledgedFrames = []
         return takeSent { $0.leader == leader && isWanted($0.request) }
     }
 
     /// Removes and returns the lease queries that were sent to members other than the current leader.
-    mutating func takeLeaseQueries(exceptTo leader: UInt64) -> [ReplicaRequest] {
+    mutating func takeLeaseQueries(exceptTo leader: MemberID) -> [ReplicaRequest] {
         takeSent { $0.leader != leader && $0.request.body.kind.isLeaseQuery }
     }
 
@@ -281,7 +281,7 @@ struct ForwardTable {
     // MARK: requests whose response may never come
 
     /// Records a leader change; former leaders have until `end` to respond.
-    mutating func leaderChanged(to leader: UInt64, until end: Tick) {
+    mutating func leaderChanged(to leader: MemberID, until end: Tick) {
         update {
             if $0.leader != leader, $0.pendingFailure == nil {
                 $0.pendingFailure = (.timeoutLeaderFailure, end)
@@ -289,7 +289,7 @@ struct ForwardTable {
         }
     }
 
-    mutating func connectionLost(to member: UInt64, now: Tick) {
+    mutating func connectionLost(to member: MemberID, now: Tick) {
         update { if $0.leader == member { $0.pendingFailure = (.timeoutConnectionLost, now) } }
     }
 

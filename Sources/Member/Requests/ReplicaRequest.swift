@@ -3,6 +3,7 @@
 
 package import Calls
 package import Etcd
+package import Raft
 
 /// Identifies a call that awaits a response, by its event loop and its slot in that loop's call table.
 package struct CallTicket: Hashable, Sendable {
@@ -21,7 +22,7 @@ package enum RequestOrigin: Hashable, Sendable {
     /// A call on one of this member's event loops.
     case call(CallTicket)
     /// Another member, with the sequence number of its forwarded request.
-    case member(UInt64, sequence: UInt64)
+    case member(MemberID, sequence: UInt64)
     /// A member that is about to join, identified by the number of its connection.
     case joiner(UInt64)
     /// The replica itself, which needs no response.
@@ -90,7 +91,7 @@ package struct ReplicaRequest: Sendable {
         case leaseLeases
         case alarm(AlarmRequest)
         /// Transfers leadership to the given member; only the leader accepts this request (M9).
-        case moveLeader(to: UInt64)
+        case moveLeader(to: MemberID)
         /// The nonce distinguishes members that are added with the same URLs (G17, G18).
         case memberAdd(MemberAddRequest, nonce: UInt64)
         case memberRemove(MemberRemoveRequest)

@@ -3,7 +3,7 @@
 // Source: Architecture.md, "The write path", 4; Rules.md G2-G4.
 
 internal import Etcd
-internal import Raft
+package import Raft
 package import Storage
 
 /// The cluster and member ids that appear in every response header.
@@ -100,7 +100,7 @@ package final class Executor {
     /// Whether the last request changed keys.
     package private(set) var hasChangedKeys = false
     /// The member that received the current request, whose id goes into the response header (G4).
-    private var respondingMember: UInt64
+    private var respondingMember: MemberID
 
     /// Reads the tables of the tip.
     ///
@@ -116,7 +116,7 @@ package final class Executor {
         self.sendHeartbeats = sendHeartbeats
         work = BatchWork(pageLoads: connection.pageLoads)
         self.identity = identity
-        respondingMember = identity.memberID
+        respondingMember = identity.member
         self.settings = settings
         limits = RequestLimits(MemoryBudget(), changesMax: settings.changesPerRequestMax)
         self.leaseIDs = leaseIDs
@@ -253,9 +253,9 @@ package final class Executor {
         header(revision: revision, respondingAs: respondingMember)
     }
 
-    func header(revision: Int64, respondingAs member: UInt64) -> ResponseHeader {
+    func header(revision: Int64, respondingAs member: MemberID) -> ResponseHeader {
         ResponseHeader(
-            clusterID: identity.clusterID, memberID: member, revision: revision,
+            clusterID: identity.clusterID, memberID: member.rawValue, revision: revision,
             raftTerm: batch.term)
     }
 
@@ -270,9 +270,9 @@ package final class Executor {
     ///   - isRetry: whether a leader failed while it had this request.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
-        respondingAs member: UInt64? = nil, isRetry: Bool = false
+        respondingAs member: MemberID? = nil, isRetry: Bool = false
     ) throws(RequestFailure) -> [UInt8] {
-        respondingMember = member ?? identity.memberID
+        respondingMember = member ?? identity.member
         deletionCount = 0
         allowance.begin(milliseconds: (isRetry ? limits.forRetry : limits).processorMilliseconds)
         defer {

@@ -181,7 +181,7 @@ package struct OpenedStore {
         try checkCluster(settings.identity)
         // Otherwise the first checkpoint would fail on the unreadable slot, minutes after each start.
         try pages.rewriteUnreadableSlot()
-        let own = MemberID(settings.identity.memberID)
+        let own = settings.identity.member
         var restored = Restored(membership: try membership(settings.initialMembers))
         let vote = recovered.hardState.vote
         restored.hardState = HardState(

@@ -4,6 +4,7 @@
 internal import Etcd
 internal import Machine
 internal import Member
+internal import Raft
 internal import Synchronization
 
 /// The archive's metrics, which members without the backup flags export too; thread-safe.
@@ -13,7 +14,7 @@ final class ArchiveMetrics: Sendable {
     let gaps: Counter
     let monitor: Mutex<ArchiveMonitor>
 
-    init(_ registry: inout MetricRegistry, member: UInt64) {
+    init(_ registry: inout MetricRegistry, member: MemberID) {
         monitor = Mutex(ArchiveMonitor(member: member, now: MonotonicClock.now))
         let revision = registry.gauge(
             "martlet_archive_revision", "Newest revision that the archive is known to have.")

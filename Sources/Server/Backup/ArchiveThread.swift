@@ -6,6 +6,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import Offline
+internal import Raft
 internal import Settings
 internal import Storage
 internal import Synchronization
@@ -21,7 +22,7 @@ final class ArchiveThread: @unchecked Sendable {
     private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
     private var lastRegistration: (body: ArchiveRequest, retryAt: Tick)?
     private var clockWatch = ClockMonitor()
-    private let member: UInt64
+    private let member: MemberID
     private let inbox: ReplicaInbox
     private let clocks: PeerClocks
     private let location: String
@@ -42,7 +43,7 @@ final class ArchiveThread: @unchecked Sendable {
     private static let logHoldBytesMin = 256 << 20
 
     init(
-        _ configuration: Configuration, _ store: OpenedStore, member: UInt64,
+        _ configuration: Configuration, _ store: OpenedStore, member: MemberID,
         checkpoints: CheckpointWork, inbox: ReplicaInbox, clocks: PeerClocks,
         metrics: ArchiveMetrics,
         logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
@@ -60,13 +61,14 @@ final class ArchiveThread: @unchecked Sendable {
             (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
             return
         }
-        let archive = try Self.archive(configuration, writer: member, stopping: aborting, logger)
+        let archive = try Self.archive(
+            configuration, writer: member.rawValue, stopping: aborting, logger)
         var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
             bytesPerSecond: backup.bytesPerSecond)
         (settings.destination, settings.member) = (
-            backup.archiveLocation, backup.source == .member ? member : 0
+            backup.archiveLocation, backup.source == .member ? member.rawValue : 0
         )
         metrics.monitor.withLock { [settings] in
             $0.assume(rpoMilliseconds: settings.rpoMilliseconds)

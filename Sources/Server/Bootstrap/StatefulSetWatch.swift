@@ -6,13 +6,14 @@ internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Settings
 internal import Storage
 
 /// Reports the desired replica count to the cluster, on its own thread because the API server may be slow.
 final class StatefulSetWatch: Sendable {
     private let set: StatefulSet
-    private let ownID: UInt64
+    private let ownID: MemberID
     private let status: SharedStatus
     private let inbox: ReplicaInbox
     private let logger: Logger
@@ -28,7 +29,7 @@ final class StatefulSetWatch: Sendable {
         guard !configuration.martletMembers.isEmpty, let set = StatefulSet.current else {
             return nil
         }
-        (self.set, ownID, self.status) = (set, identity.memberID, status)
+        (self.set, ownID, self.status) = (set, identity.member, status)
         (self.inbox, self.logger) = (inbox, logger)
     }
 

@@ -225,7 +225,7 @@ final class Endpoints {
         where kinds & 1 << UInt8(kind.rawValue) != 0 && !excluded.contains(name) {
             return report("ALARM \(name)")
         }
-        if !isLocal, router.context.status.leader == 0 { return report("RAFT NO LEADER") }
+        if !isLocal, router.context.status.leader == nil { return report("RAFT NO LEADER") }
         router.probeRead(linearizable: !isLocal) { error in
             report(error.map { "RANGE ERROR:\($0)" })
         }
@@ -344,14 +344,14 @@ final class Endpoints {
         let process = ProcessStatistics.read()
         let arguments = Flag.redacting(ProcessArguments.all).map(JSONText.quoted)
             .joined(separator: ",")
-        let isLeading = status.leader == router.context.identity.memberID
+        let isLeading = status.leader == router.context.identity.member
         let role = isLeading ? "StateLeader" : "StateFollower"
         let text = """
             {"cmdline":[\(arguments)],\
             "file_descriptor_limit":\(UInt64(process.maxFiles)),\
             "memstats":{"Sys":\(UInt64(process.residentBytes))},\
             "raft.status":{"id":"\(String(router.context.identity.memberID, radix: 16))",\
-            "term":\(status.term),"lead":"\(String(status.leader, radix: 16))",\
+            "term":\(status.term),"lead":"\(status.leader?.idText ?? "0")",\
             "commit":\(status.committed),"applied":\(status.applied),"raftState":"\(role)"}}
 
             """

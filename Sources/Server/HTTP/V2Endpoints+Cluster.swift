@@ -7,6 +7,7 @@ internal import Etcd
 internal import Formatting
 internal import Machine
 internal import Member
+internal import Raft
 internal import Services
 internal import Storage
 internal import Transport
@@ -96,7 +97,7 @@ extension V2Endpoints {
 
     private func listMembers(_ exchange: V2Exchange, name: String) {
         guard let members = members(exchange) else { return }
-        let leader = router.context.status.leader
+        let leader = router.context.status.leader?.rawValue ?? 0
         switch name {
         case "":
             let list = members.map(Self.json).joined(separator: ",")
@@ -165,16 +166,16 @@ extension V2Endpoints {
     /// Responds with this member's Raft state.
     func serveOwnStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET"), let members = members(exchange) else { return }
-        let id = router.context.identity.memberID
+        let id = router.context.identity.member
         let leader = router.context.status.leader
-        let name = members.first { $0.id == id }?.name ?? ""
+        let name = members.first { $0.id == id.rawValue }?.name ?? ""
         let now = WallClock.nanosecondsSince1970
         let since = statistics.leaderSince(leader)
         let text = """
             {"name":\(JSONText.quoted(name)),"id":"\(id.idText)",\
             "state":"\(leader == id ? "StateLeader" : "StateFollower")",\
             "startTime":"\(UTCTime(nanoseconds: statistics.started))",\
-            "leaderInfo":{"leader":"\(leader == 0 ? "" : leader.idText)",\
+            "leaderInfo":{"leader":"\(leader?.idText ?? "")",\
             "uptime":"\(Self.goText(nanoseconds: now - since))",\
             "startTime":"\(UTCTime(nanoseconds: since))"},\
             "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied),\
@@ -186,7 +187,7 @@ extension V2Endpoints {
     /// Responds with the leader's round-trip times to its followers.
     func serveLeaderStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
-        let id = router.context.identity.memberID
+        let id = router.context.identity.member
         guard router.context.status.leader == id else {
             return exchange.respond(403, message: "not current leader")
         }

@@ -3,6 +3,7 @@
 
 internal import Machine
 internal import Member
+internal import Raft
 internal import Services
 internal import Synchronization
 
@@ -25,10 +26,10 @@ final class V2Statistics: Sendable {
     /// When this member started, in nanoseconds since 1970.
     let started = WallClock.nanosecondsSince1970
     /// The current leader, and when this member first saw it.
-    private let leader = Mutex<(id: UInt64, since: Int64)?>(nil)
+    private let leader = Mutex<(id: MemberID?, since: Int64)?>(nil)
 
     /// When this member first saw `id` as the leader, in nanoseconds since 1970.
-    func leaderSince(_ id: UInt64, now: Int64 = WallClock.nanosecondsSince1970) -> Int64 {
+    func leaderSince(_ id: MemberID?, now: Int64 = WallClock.nanosecondsSince1970) -> Int64 {
         leader.withLock { leader in
             if let leader, leader.id == id { return leader.since }
             leader = (id, now)

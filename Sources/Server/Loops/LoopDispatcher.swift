@@ -132,7 +132,7 @@ final class LoopDispatcher: ReplicaOutput {
     }
 
     func send(_ message: Message) {
-        traffic[trafficIndex(of: message.to.rawValue)].add(message)
+        traffic[trafficIndex(of: message.to)].add(message)
     }
 
     func sendAtOnce(_ messages: [Message]) {
@@ -140,7 +140,7 @@ final class LoopDispatcher: ReplicaOutput {
         guard now.since(lastImmediateSend) >= Self.immediateSendIntervalMilliseconds else { return }
         lastImmediateSend = now
         for message in messages {
-            let index = trafficIndex(of: message.to.rawValue)
+            let index = trafficIndex(of: message.to)
             traffic[index].add(message)
             peers.sendAtOnce(&traffic[index])
         }
@@ -156,15 +156,15 @@ final class LoopDispatcher: ReplicaOutput {
 
     var processorMilliseconds: UInt64 { CPUClock.threadMilliseconds }
 
-    func forward(_ requests: [ForwardedRequest], to member: UInt64) {
+    func forward(_ requests: [ForwardedRequest], to member: MemberID) {
         traffic[trafficIndex(of: member)].requests += requests
     }
 
-    func respond(_ response: ForwardedResponse, to member: UInt64) {
+    func respond(_ response: ForwardedResponse, to member: MemberID) {
         traffic[trafficIndex(of: member)].responses.append(response)
     }
 
-    func disconnect(_ member: UInt64) {
+    func disconnect(_ member: MemberID) {
         traffic[trafficIndex(of: member)].disconnectsAfterward = true
     }
 
@@ -172,19 +172,19 @@ final class LoopDispatcher: ReplicaOutput {
         peers.respond(content, toJoiner: number)
     }
 
-    func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
+    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
         peers.fetchSnapshot(from: member, corruption: nil, reaching: index)
     }
 
-    func fetchSnapshot(from member: UInt64) {
+    func fetchSnapshot(from member: MemberID) {
         peers.fetchSnapshot(from: member, corruption: nil)
     }
 
-    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
+    func repair(_ corruption: Corruption, from member: MemberID) -> Bool {
         peers.fetchSnapshot(from: member, corruption: corruption)
     }
 
-    private func trafficIndex(of member: UInt64) -> Int {
+    private func trafficIndex(of member: MemberID) -> Int {
         if let found = traffic.firstIndex(where: { $0.member == member }) { return found }
         traffic.append(PeerTraffic(member: member))
         return traffic.count - 1

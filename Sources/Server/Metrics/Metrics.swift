@@ -3,6 +3,7 @@
 // Source: etcd's /metrics. Some *_total metrics are gauges in etcd, and keep that type here.
 
 internal import Etcd
+internal import Raft
 internal import Settings
 import Synchronization
 
@@ -49,7 +50,7 @@ final class Metrics: Sendable {
         peers.register(&registry, ownID: identity.memberID)
         certificates.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
-        archive = ArchiveMetrics(&registry, member: identity.memberID)
+        archive = ArchiveMetrics(&registry, member: MemberID(identity.memberID))
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)
         identity.register(&registry)

@@ -27,7 +27,7 @@ extension ServerNode {
         _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) -> ArchiveThread {
         try ArchiveThread(
-            configuration, store, member: identity.memberID, checkpoints: checkpoints, inbox: inbox,
+            configuration, store, member: identity.member, checkpoints: checkpoints, inbox: inbox,
             clocks: clocks, metrics: metrics.archive, logger: logger,
             isDesignatedWriter: designatedWriterCheck(configuration, identity, inbox.status))
     }
@@ -39,7 +39,7 @@ extension ServerNode {
         let source = configuration.backup.source
         // Without an incarnation there is no data yet.
         return {
-            status.incarnation != 0 && (source == .member || status.leader == identity.memberID)
+            status.incarnation != 0 && (source == .member || status.leader == identity.member)
         }
     }
 }

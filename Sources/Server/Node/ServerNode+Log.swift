@@ -5,6 +5,7 @@ internal import Calls
 internal import Etcd
 internal import Logging
 internal import Member
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -22,9 +23,9 @@ extension ServerNode {
         case .readable: logger.debug("the store is readable")
         case .becameLeader(let term):
             logger.info("became leader", metadata: ["term": "\(term)"])
-        case .leaderChanged(let term, leader: 0):
+        case .leaderChanged(let term, leader: nil):
             logger.warning("no leader", metadata: ["term": "\(term)"])
-        case .leaderChanged(let term, let leader):
+        case .leaderChanged(let term, let leader?):
             logger.info(
                 "following a leader", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
         case .transferringLeadership(let target, let reason):
@@ -81,7 +82,7 @@ extension ServerNode {
         }
     }
 
-    private static func log(otherIncarnationOf member: UInt64, _ logger: Logger) {
+    private static func log(otherIncarnationOf member: MemberID, _ logger: Logger) {
         logger.error(
             """
             a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
@@ -91,7 +92,7 @@ extension ServerNode {
     }
 
     private static func logRegression(
-        of member: UInt64, from acknowledged: String, to last: String, _ logger: Logger
+        of member: MemberID, from acknowledged: String, to last: String, _ logger: Logger
     ) {
         logger.error(
             """

@@ -8,12 +8,12 @@ internal import Settings
 extension ServerNode {
     func bindMetrics(sink: LogSink, audit: AuditLog?, mailboxes: [LoopMailbox]) {
         let status = status
-        let ownID = identity.memberID
+        let ownID = identity.member
         metrics.mvcc.dbTotalBytes.bind { Double(status.totalBytes) }
         metrics.mvcc.dbInUseBytes.bind { Double(status.bytesInUse) }
         metrics.mvcc.currentRevision.bind { Double(status.revision) }
         metrics.mvcc.compactRevision.bind { Double(max(0, status.compactedRevision)) }
-        metrics.server.hasLeader.bind { status.leader == 0 ? 0 : 1 }
+        metrics.server.hasLeader.bind { status.leader == nil ? 0 : 1 }
         metrics.server.isLearner.bind { status.isLearner ? 1 : 0 }
         metrics.server.isLeader.bind { status.leader == ownID ? 1 : 0 }
         metrics.server.proposalsCommitted.bind { Double(status.committed) }

@@ -259,11 +259,11 @@ final class ServerNode {
 
     /// Transfers leadership, so that the remaining members need not wait for an election timeout.
     private func transferLeadership() {
-        guard status.leader == identity.memberID, !status.readsLocally else { return }
+        guard status.leader == identity.member, !status.readsLocally else { return }
         inbox.add(.leave)
         let deadline = MonotonicClock.now.advanced(
             milliseconds: UInt64(configuration.electionTimeoutMilliseconds))
-        while !status.hasFailed, [0, identity.memberID].contains(status.leader),
+        while !status.hasFailed, [nil, identity.member].contains(status.leader),
             MonotonicClock.now < deadline
         {
             var pause = timespec(tv_sec: 0, tv_nsec: 1_000_000)
@@ -286,7 +286,7 @@ final class ServerNode {
             peers.handle(event)
             switch event {
             case .becameLeader: metrics.server.leaderChanges.increment()
-            case .leaderChanged(_, let leader) where leader != 0:
+            case .leaderChanged(_, leader: .some):
                 metrics.server.leaderChanges.increment()
             case .leaderChanged: peers.lostLeader()
             case .readable: portOpener.allow(.readable)

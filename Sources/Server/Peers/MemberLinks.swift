@@ -2,6 +2,7 @@
 // Belongs here: per-peer state. Never here: when to connect, and what to send (PeerNetwork.swift).
 
 internal import Etcd
+internal import Raft
 internal import Transport
 
 struct MemberLinks {
@@ -25,6 +26,11 @@ struct MemberLinks {
         log.stop()
         forward.stop()
     }
+}
+
+extension PeerConnection {
+    /// The member at the other end; Transport knows it only as a number.
+    var peer: MemberID { MemberID(member) }
 }
 
 extension PeerURL {

@@ -82,7 +82,7 @@ final class PeerNetwork: @unchecked Sendable {
         olderReleaseWarning = RateLimitedWarning(logger)
         self.metrics = metrics
         self.clocks = clocks
-        reports = ReportExchange(of: identity.memberID, observer: observer)
+        reports = ReportExchange(of: MemberID(identity.memberID), observer: observer)
         var limits = limits
         // Lowering the limits is safe, because an empty queue accepts a frame of any size.
         limits.queueBytesMax.forward = min(
@@ -227,7 +227,7 @@ final class PeerNetwork: @unchecked Sendable {
         guard !traffic.isEmpty else { return }
         defer { traffic.removeAll() }
         let frames = frames(of: traffic.messages)
-        let index = links.firstIndex { $0.member == traffic.member }
+        let index = links.firstIndex { $0.member == traffic.member.rawValue }
         let repeated = index.flatMap {
             links[$0].heartbeatRoute.usesSecondConnection(traffic.messages, frames)
         }
@@ -244,7 +244,7 @@ final class PeerNetwork: @unchecked Sendable {
         // Respond on the peer's newest forward connection; any older ones are about to close.
         if !traffic.responses.isEmpty,
             let responseConnection = accepted.last(where: {
-                $0.member == traffic.member && $0.channel == .forward
+                $0.peer == traffic.member && $0.channel == .forward
             })
         {
             sendResponses(traffic.responses, on: responseConnection, found?.counts)
@@ -253,35 +253,37 @@ final class PeerNetwork: @unchecked Sendable {
     }
 
     /// Resets the log and forward connections to and from a member; snapshot transfers continue.
-    private func reset(_ member: UInt64) {
-        for link in links where link.member == member {
+    private func reset(_ member: MemberID) {
+        for link in links where link.member == member.rawValue {
             link.log.connection?.reset()
             link.forward.connection?.reset()
         }
-        for connection in accepted where connection.member == member { connection.reset() }
+        for connection in accepted where connection.peer == member { connection.reset() }
     }
 
     /// Like `send`, but flushes immediately instead of at the end of the turn.
     func sendAtOnce(_ traffic: inout PeerTraffic) {
         send(&traffic)
-        let found = links.first { $0.member == traffic.member }
+        let found = links.first { $0.member == traffic.member.rawValue }
         found?.log.connection?.flush()
         found?.forward.connection?.flush()
         // Flush incoming connections too: a peer that receives nothing on them closes them and presumes a failure.
-        for connection in accepted where connection.member == traffic.member { connection.flush() }
+        for connection in accepted where connection.peer == traffic.member { connection.flush() }
     }
 
     /// Starts fetching a snapshot from a member; returns false if a fetch is running or was attempted recently.
     ///
     /// - Parameter corruption: the parts of the local database that must not be trusted.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0)
+    func fetchSnapshot(from member: MemberID, corruption: Corruption?, reaching index: UInt64 = 0)
         -> Bool
     {
         // An unreachable member counts as an attempt, so that the next attempt goes to another member.
-        guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
+        guard let row = directory.reachable.first(where: { $0.member == member }) else {
+            return true
+        }
         return snapshots.fetch(
-            from: member, urls: addresses(row), corruption: corruption, reaching: index, over: self)
+            from: row.id, urls: addresses(row), corruption: corruption, reaching: index, over: self)
     }
 
     private func report(_ event: PeerEvent) {
@@ -337,12 +339,12 @@ extension PeerNetwork: PeerHandler {
         switch connection.channel {
         case .forward where connection.isDialed:
             let checksTerm = connection.version >= PeerFrame.forwardChecksTerm
-            inbox.add(.forwardReady(connection.member, checksTerm: checksTerm))
+            inbox.add(.forwardReady(connection.peer, checksTerm: checksTerm))
         case .log, .forward:
-            if connection.channel == .log { inbox.add(.connected(connection.member)) }
+            if connection.channel == .log { inbox.add(.connected(connection.peer)) }
             guard !connection.isDialed else { return }
             if connection.channel == .log, let history = connection.hello?.history {
-                inbox.add(.peerReportedLog(connection.member, lastIndex: history.lastIndex))
+                inbox.add(.peerReportedLog(connection.peer, lastIndex: history.lastIndex))
             }
             accepted.append(connection)
             reports.note(connection)
@@ -363,8 +365,8 @@ extension PeerNetwork: PeerHandler {
         switch connection.channel {
         case .log:
             reports.closed(connection)
-            inbox.add(.disconnected(connection.member))
-        case .forward: if connection.isDialed { inbox.add(.forwardLost(connection.member)) }
+            inbox.add(.disconnected(connection.peer))
+        case .forward: if connection.isDialed { inbox.add(.forwardLost(connection.peer)) }
         case .snapshot: snapshots.closed(connection)
         case .bootstrap: break
         }
@@ -414,7 +416,7 @@ extension PeerNetwork: PeerHandler {
         case (.log, .raft), (.forward, .raft):
             let fields = try RaftMessageFields(decoding: bytes)
             guard let message = fields.message,
-                message.from.rawValue == connection.member,
+                message.from == connection.peer,
                 message.to.rawValue == identity.memberID
             else { throw .unknownKind(UInt64(PeerFrame.raft.rawValue)) }
             directory.note(message)
@@ -450,7 +452,7 @@ extension PeerNetwork: PeerHandler {
         _ bytes: [UInt8], _ connection: PeerConnection
     ) throws(WireError) {
         let refusals = try ReplicaRequest.take(
-            forwarded: bytes, from: connection.member, inbox.add)
+            forwarded: bytes, from: connection.peer, inbox.add)
         guard !refusals.isEmpty else { return }
         sendResponses(refusals, on: connection, metrics.counts(of: connection.member))
     }

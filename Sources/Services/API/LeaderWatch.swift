@@ -28,7 +28,7 @@ final class LeaderWatch {
         let status = context.status
         // Go's client also requires a leader for keepalives, but a stalled member still forwards those.
         guard !status.isStalled || method == .leaseKeepAlive else { return false }
-        return status.leader != 0
+        return status.leader != nil
             || context.environment.now.since(status.leaderLost)
                 < context.limits.electionTimeoutMilliseconds
     }
@@ -54,7 +54,7 @@ final class LeaderWatch {
     /// Removes and returns all calls if there has been no leader for too long; otherwise returns none.
     private func takeLeaderless() -> [any ServiceCall] {
         calls.removeAll { !$0.isOpen }
-        guard context.status.leader == 0 else {
+        guard context.status.leader == nil else {
             leaderlessSince = nil
             return []
         }

@@ -92,7 +92,7 @@ extension LongReads {
     /// Only the leader knows the exact order of expiry. A follower sorts by the last persisted remaining TTL; etcd's
     /// followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
-        guard context.status.leader != context.identity.memberID else { return nil }
+        guard context.status.leader != context.identity.member else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()
         let sorted = leases.sorted { ($0.remaining, $0.id) < ($1.remaining, $1.id) }
         var writer = ProtoWriter()

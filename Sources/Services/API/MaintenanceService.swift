@@ -5,6 +5,7 @@
 internal import Calls
 internal import Etcd
 internal import Member
+internal import Raft
 internal import Storage
 
 final class MaintenanceService {
@@ -58,7 +59,7 @@ final class MaintenanceService {
         response.version = context.limits.version
         response.dbSize = context.status.totalBytes
         response.dbSizeInUse = context.status.bytesInUse
-        response.leader = context.status.leader
+        response.leader = context.status.leader?.rawValue ?? 0
         response.raftIndex = context.status.committed
         response.raftAppliedIndex = context.status.applied
         response.raftTerm = context.status.term
@@ -105,7 +106,7 @@ final class MaintenanceService {
         let format = request.wantsSQLite ? .sqlite : context.limits.snapshotFormat
         let read = LongRead(call: call, work: .snapshot(format))
         call.work = .read(read)
-        guard context.status.leader != 0 else { return try reads.begin(read) }
+        guard context.status.leader != nil else { return try reads.begin(read) }
         try replicaClient.whenLinearizable(call) { [reads] () throws(CallFailure) in
             try reads.begin(read)
         }
@@ -122,10 +123,10 @@ final class MaintenanceService {
     private func moveLeader(
         _ call: any ServiceCall, _ request: MoveLeaderRequest
     ) throws(CallFailure) {
-        guard context.status.leader == context.identity.memberID else {
+        guard context.status.leader == context.identity.member else {
             throw CallFailure(.notLeader)
         }
-        try replicaClient.submit(call, .moveLeader(to: request.targetID), 0)
+        try replicaClient.submit(call, .moveLeader(to: MemberID(request.targetID)), 0)
     }
 
     /// Refuses every downgrade target, because etcd cannot read Martlet's data (M10).

@@ -326,7 +326,7 @@ package final class ReplicaClient {
         case .unary, .login, .compaction:
             leaderlessPeriod != nil && leaderlessPeriod == context.status.leaderlessPeriod
                 ? .contextDeadlineExceeded : .timeout
-        case .stream: context.status.leader == 0 ? .noLeader : .timeout
+        case .stream: context.status.leader == nil ? .noLeader : .timeout
         }
     }
 }

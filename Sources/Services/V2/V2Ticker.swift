@@ -4,12 +4,13 @@
 
 internal import Etcd
 internal import Member
+package import Raft
 internal import Storage
 
 /// Polls for keys that are due to expire; confined to one event loop.
 package final class V2Ticker {
     private let context: LoopContext
-    private let reportLeader: (UInt64) -> Void
+    private let reportLeader: (MemberID?) -> Void
     /// The applied index when the store was last read.
     private var lastReadIndex: UInt64 = 0
     private var term: UInt64 = 0
@@ -22,7 +23,7 @@ package final class V2Ticker {
     private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
     /// - Parameter reportLeader: called on each poll with the leader's ID, or 0 if there is no leader.
-    package init(router: RequestRouter, reportLeader: @escaping (UInt64) -> Void) {
+    package init(router: RequestRouter, reportLeader: @escaping (MemberID?) -> Void) {
         context = router.context
         self.reportLeader = reportLeader
     }
@@ -43,11 +44,11 @@ package final class V2Ticker {
             lastReadIndex = applied
             read(now)
         }
-        guard let nextExpiry, let written, context.status.leader != 0 else { return }
+        guard let nextExpiry, let written, context.status.leader != nil else { return }
         // A new leader's expiry clock starts with its first command, so it sends one at once.
         let isNewTerm = context.status.term != term
         let time = written.time + Int64(now.since(written.seen)) * 1_000_000
-        let isLeading = context.status.leader == context.identity.memberID
+        let isLeading = context.status.leader == context.identity.member
         // The leader may run a release without API v2, which cannot expire keys.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
         let due =

@@ -3,17 +3,18 @@
 
 import Etcd
 import Member
+import Raft
 import Storage
 import Testing
 
 @Suite struct ArchiveMonitorTests {
-    private let writer: UInt64 = 2
-    private let leader: UInt64 = 3
+    private let writer: MemberID = 2
+    private let leader: MemberID = 3
 
     private func at(_ second: UInt64) -> Tick { Tick(milliseconds: second * 1000) }
 
     private func report(revision: Int64) -> ArchiveProgress {
-        .with { ($0.writer, $0.revision, $0.hash) = (writer, revision, UInt64(revision)) }
+        .with { ($0.writer, $0.revision, $0.hash) = (writer.rawValue, revision, UInt64(revision)) }
     }
 
     @Test("archive: a follower that falls behind while it writes the only chain shows as lag")
@@ -34,7 +35,7 @@ import Testing
         var monitor = ArchiveMonitor(member: 1, now: at(0))
         monitor.noteIdle(record: nil, leader: leader, state: (9, 9), now: at(60))
         #expect(!monitor.hasReports(from: leader, now: at(60)))
-        monitor.noteIdle(record: nil, leader: 0, state: (9, 9), now: at(61))
+        monitor.noteIdle(record: nil, leader: nil, state: (9, 9), now: at(61))
         #expect(monitor.progress(at: at(61)).lagMilliseconds == 1000)
     }
 
@@ -42,7 +43,7 @@ import Testing
     func objective() {
         var monitor = ArchiveMonitor(member: 1, now: at(0))
         monitor.assume(rpoMilliseconds: 3_600_000)
-        monitor.noteIdle(record: nil, leader: 0, state: (9, 9), now: at(1))
+        monitor.noteIdle(record: nil, leader: nil, state: (9, 9), now: at(1))
         #expect(monitor.progress(at: at(1)).rpoMilliseconds == 3_600_000)
         var reported = report(revision: 9)
         reported.rpoMilliseconds = 5000

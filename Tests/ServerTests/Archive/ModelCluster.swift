@@ -104,7 +104,7 @@ final class ModelCluster {
         }
         return Process(
             archiver: hasFlags ? archiver : nil,
-            monitor: ArchiveMonitor(member: world.ids[member], now: now))
+            monitor: ArchiveMonitor(member: MemberID(world.ids[member]), now: now))
     }
 
     private func moment(of member: Int) -> Archiver.StepContext {
@@ -164,7 +164,7 @@ final class ModelCluster {
 
     func transferLeadership(to member: Int) throws {
         guard member != leader else { return }
-        _ = world.ask(leader, .moveLeader(to: world.ids[member]))
+        _ = world.ask(leader, .moveLeader(to: MemberID(world.ids[member])))
         try awaitLeader()
     }
 
@@ -214,7 +214,7 @@ final class ModelCluster {
                 archiver?.suspend()
                 processes[member].monitor.noteIdle(
                     record: archiver == nil ? record : nil,
-                    leader: world.ids[leader],
+                    leader: MemberID(world.ids[leader]),
                     state: (world[member].status.databaseHash, world[member].status.revision),
                     now: now)
             }
@@ -224,7 +224,8 @@ final class ModelCluster {
             let report = progress(on: sender)
             guard sender == leader || report.writer == world.ids[sender] else { continue }
             for member in processes.indices where member != sender {
-                processes[member].monitor.receive(report, from: world.ids[sender], now: now)
+                processes[member].monitor.receive(
+                    report, from: MemberID(world.ids[sender]), now: now)
             }
         }
     }

@@ -229,7 +229,7 @@ import Testing
             metrics: metrics, logger: LoggedLines().logger, slowApply: .zero,
             heartbeatMilliseconds: 100)
         meter.note(.compacting)
-        meter.observe(at: .leaderChanged(term: 2, leader: 0))
+        meter.observe(at: .leaderChanged(term: 2, leader: nil))
         meter.observe(at: .compacted(revision: 5))
         #expect(metrics.mvcc.compactionMilliseconds.snapshot().cumulative.last == 0)
         meter.note(.compacting)

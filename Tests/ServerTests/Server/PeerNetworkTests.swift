@@ -256,7 +256,7 @@ import Transport
         for inbox in inboxes {
             inbox.status.note(last: EntryID(term: Term(1), index: LogIndex(9)))
         }
-        inboxes[0].status.leader = 0
+        inboxes[0].status.leader = nil
         try Self.onLoop(of: member) { member.lostLeader() }
         // Then it dials that one where it says that it is
         #expect(connects())

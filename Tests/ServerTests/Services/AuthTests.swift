@@ -306,7 +306,7 @@ import Transport
     func tokenAheadBounds() throws {
         let rig = try GuardedRig.enabled()
         rig.rig.status.readsLocally = false
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         let message = [UInt8](repeating: 0, count: 2 << 20)
         let calls = (0..<10).map { _ in FakeCall() }
         for (number, call) in calls.enumerated() {

@@ -74,7 +74,7 @@ import Transport
         request.key = "k"
         let leader = rig.rig.status.leader
         let taken = rig.call(.put, request.encoded())
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         let untaken = rig.call(.put, request.encoded())
         let late = rig.call(.put, request.encoded())
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
@@ -84,7 +84,7 @@ import Transport
         // Somebody led meanwhile
         let unsure = rig.call(.put, request.encoded())
         rig.rig.status.leader = leader
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
         #expect(unsure.status == EtcdError.timeout.status)
     }
@@ -97,7 +97,7 @@ import Transport
         // Given a member that hears nobody
         cluster.isolate(place)
         cluster.run(milliseconds: 3000)
-        #expect(cluster[place].status.leader == 0)
+        #expect(cluster[place].status.leader == nil)
         let rig = RouterRig(beside: cluster[place])
         rig.loop.pass(milliseconds: cluster.now)
         // When clients ask it who have half a second, or a minute
@@ -170,7 +170,7 @@ import Transport
         rig.settle()
         #expect(rig.rig.status.counts.watchers.now == 2)
         let leader = rig.rig.status.leader
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         for _ in 0..<6 { rig.loop.pass(milliseconds: 1000) }
         #expect(watching.status == EtcdError.noLeader.status)
         #expect(observing.status == EtcdError.noLeader.status)
@@ -187,7 +187,7 @@ import Transport
     func arrivalBetweenLeaders() throws {
         let rig = try RouterRig()
         rig.rig.status.leaderLost = rig.loop.now
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         let early = watch(rig, key: "k", needsLeader: true)
         #expect(early.isOpen)
         rig.loop.pass(milliseconds: 1000)
@@ -203,7 +203,7 @@ import Transport
         let leader = rig.rig.status.leader
         // Given a stream that its client ended while there was no leader
         let former = watch(rig, key: "k", needsLeader: true)
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         rig.loop.pass(milliseconds: 1000)
         rig.router.cancel(former.work)
         former.isOpen = false
@@ -212,7 +212,7 @@ import Transport
         rig.rig.status.leader = leader
         rig.loop.pass(milliseconds: 60_000)
         let later = watch(rig, key: "k", needsLeader: true)
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         // Then a stream opened since has three election timeouts from there
         for _ in 0..<3 {
             rig.loop.pass(milliseconds: 1000)
@@ -256,7 +256,7 @@ import Transport
     @Test("C4: a physical compaction that no leader goes on with ends with an error")
     func leaderlessCompaction() throws {
         let (rig, call) = try compacting()
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         for _ in 0..<6 { rig.loop.pass(milliseconds: 1000) }
         #expect(call.status == EtcdError.noLeader.status)
     }

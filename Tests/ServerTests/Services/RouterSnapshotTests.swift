@@ -35,7 +35,7 @@ import Transport
             Issue.record("nobody was asked")
             return
         }
-        rig.rig.status.leader = 0
+        rig.rig.status.leader = nil
         #expect(isRunning(stalled(rig)))
         rig.loop.forget()
     }

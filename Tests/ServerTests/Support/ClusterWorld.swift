@@ -35,6 +35,7 @@ final class ClusterWorld {
     private var writes: [Int: (ticket: LogTicket, end: UInt64)] = [:]
 
     static func id(_ place: Int) -> UInt64 { 0xa1 + UInt64(place) }
+    static func member(_ place: Int) -> MemberID { MemberID(id(place)) }
 
     static func row(_ place: Int, role: MemberRow.Role = .voter) -> MemberRow {
         MemberRow(
@@ -82,10 +83,10 @@ final class ClusterWorld {
         rig.start()
         for other in rigs.indices where other != place {
             guard let there = rigs[other] else { continue }
-            there.replica.connected(ids[place])
-            there.replica.forwardReady(to: ids[place], checksTerm: true)
-            rig.replica.connected(ids[other])
-            rig.replica.forwardReady(to: ids[other], checksTerm: true)
+            there.replica.connected(MemberID(ids[place]))
+            there.replica.forwardReady(to: MemberID(ids[place]), checksTerm: true)
+            rig.replica.connected(MemberID(ids[other]))
+            rig.replica.forwardReady(to: MemberID(ids[other]), checksTerm: true)
         }
     }
 
@@ -107,8 +108,8 @@ final class ClusterWorld {
         writes[place] = nil
         disks[place] = disks[place].afterCrash(survival)
         for other in rigs.compactMap({ $0 }) {
-            other.replica.disconnected(ids[place])
-            other.replica.forwardLost(to: ids[place])
+            other.replica.disconnected(MemberID(ids[place]))
+            other.replica.forwardLost(to: MemberID(ids[place]))
         }
     }
 
@@ -210,7 +211,7 @@ final class ClusterWorld {
             case .requests(let bytes):
                 let list = try WireList<ForwardedRequestFields>(decoding: bytes)
                 for fields in list.elements {
-                    rig.take(try fields.request(from: ids[from]))
+                    rig.take(try fields.request(from: MemberID(ids[from])))
                 }
             case .responses(let bytes):
                 let list = try WireList<ForwardedResponseFields>(decoding: bytes)
@@ -231,7 +232,7 @@ final class ClusterWorld {
         self[place].turn(at: now)
         for case (_, .requests(let bytes)) in self[place].output.takeTraffic() {
             for fields in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
-                self[leader].take(try fields.request(from: ids[place]))
+                self[leader].take(try fields.request(from: MemberID(ids[place])))
             }
         }
         self[leader].turn(at: now)

@@ -59,20 +59,20 @@ final class RecordedOutput: ReplicaOutput {
     var turnClock: () -> (total: UInt64, sinceSend: UInt64) = { (0, 0) }
     var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { turnClock() }
 
-    func forward(_ requests: [ForwardedRequest], to member: UInt64) {
+    func forward(_ requests: [ForwardedRequest], to member: MemberID) {
         let list = WireList(elements: requests.compactMap(ForwardedRequestFields.init))
-        traffic.append((member, .requests(list.encoded())))
+        traffic.append((member.rawValue, .requests(list.encoded())))
     }
 
-    func respond(_ response: ForwardedResponse, to member: UInt64) {
+    func respond(_ response: ForwardedResponse, to member: MemberID) {
         let list = WireList(elements: [ForwardedResponseFields(response)])
-        traffic.append((member, .responses(list.encoded())))
+        traffic.append((member.rawValue, .responses(list.encoded())))
     }
 
     /// Whose connections were to be broken.
     private(set) var disconnected: [UInt64] = []
 
-    func disconnect(_ member: UInt64) { disconnected.append(member) }
+    func disconnect(_ member: MemberID) { disconnected.append(member.rawValue) }
 
     private(set) var newcomers: [(number: UInt64, content: RequestOutcome)] = []
 
@@ -86,15 +86,17 @@ final class RecordedOutput: ReplicaOutput {
     /// Nothing is begun.
     var refusesRepairs = false
 
-    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
+    func repair(_ corruption: Corruption, from member: MemberID) -> Bool {
         guard !refusesRepairs else { return false }
         repairs.append(corruption)
-        repairSources.append(member)
+        repairSources.append(member.rawValue)
         return true
     }
 
-    func fetchSnapshot(from member: UInt64) { fetches.append(member) }
-    func fetchSnapshot(from member: UInt64, reaching index: UInt64) { fetches.append(member) }
+    func fetchSnapshot(from member: MemberID) { fetches.append(member.rawValue) }
+    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
+        fetches.append(member.rawValue)
+    }
 
     /// What the member sent to others since the last time.
     func takeTraffic() -> [(member: UInt64, traffic: RigTraffic)] {

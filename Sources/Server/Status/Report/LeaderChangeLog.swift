@@ -10,9 +10,9 @@ internal import Raft
 struct LeaderChangeLog {
     /// The oldest first.
     private(set) var changes: [LeaderChange] = []
-    private let ownID: UInt64
+    private let ownID: MemberID
     /// The last leader that was known, and its term.
-    private var leader: UInt64 = 0
+    private var leader: MemberID?
     private var term: UInt64 = 0
     private var lastHeard: UInt64 = 0
     private var closed: UInt64?
@@ -23,12 +23,12 @@ struct LeaderChangeLog {
     /// A closed connection or a transfer explains a loss of leadership only within this time.
     private static let causeMilliseconds: UInt64 = 1500
 
-    init(of ownID: UInt64) { self.ownID = ownID }
+    init(of ownID: MemberID) { self.ownID = ownID }
 
     mutating func received(_ message: Message, now: UInt64) {
         switch message.body {
         case .heartbeat, .append, .committed:
-            if message.from.rawValue == leader, message.term.rawValue == term {
+            if message.from == leader, message.term.rawValue == term {
                 (lastHeard, closed) = (now, nil)
             }
         case .timeoutNow, .voteRequest(_, isTransfer: true):
@@ -37,7 +37,7 @@ struct LeaderChangeLog {
         }
     }
 
-    mutating func disconnected(_ member: UInt64, now: UInt64) {
+    mutating func disconnected(_ member: MemberID, now: UInt64) {
         // Ignore a late close: this member itself closes the connections of an unresponsive leader after some seconds.
         guard member == leader, closed == nil, now < lastHeard + Self.causeMilliseconds else {
             return
@@ -51,19 +51,19 @@ struct LeaderChangeLog {
     ) {
         switch event {
         case .transferringLeadership(_, let reason): transfer = (now, reason)
-        case .leaderChanged(_, leader: 0): lost = lost ?? now
-        case .leaderChanged(let term, let leader): follow(leader, in: term, now: now, time: time)
+        case .leaderChanged(_, leader: nil): lost = lost ?? now
+        case .leaderChanged(let term, let leader?): follow(leader, in: term, now: now, time: time)
         case .becameLeader(let term): follow(ownID, in: term, now: now, time: time)
         default: break
         }
     }
 
-    private mutating func follow(_ next: UInt64, in nextTerm: UInt64, now: UInt64, time: Int64) {
-        if leader != 0, nextTerm > term {
+    private mutating func follow(_ next: MemberID, in nextTerm: UInt64, now: UInt64, time: Int64) {
+        if let leader, nextTerm > term {
             let (cause, began) = cause(now: now)
             var change = LeaderChange.empty
             (change.time, change.term, change.cause) = (time, nextTerm, cause.rawValue)
-            (change.former, change.leader) = (leader, next)
+            (change.former, change.leader) = (leader.rawValue, next.rawValue)
             change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
             change.outageMilliseconds = Int64(now - min(began, now))
             changes = changes.suffix(Self.changesMax - 1) + [change]

@@ -144,7 +144,7 @@ final class MemberObserver: Sendable {
 
     private func addStatus(to report: inout MemberReport) {
         report.incarnationDigest = status.incarnation == 0 ? 0 : digest(of: "")
-        (report.term, report.leader) = (status.term, status.leader)
+        (report.term, report.leader) = (status.term, status.leader?.rawValue ?? 0)
         (report.lastTerm, report.lastIndex) = (
             status.last.term.rawValue, status.last.index.rawValue
         )
@@ -228,14 +228,14 @@ final class MemberObserver: Sendable {
     /// The archive progress to send to peers each second; nil unless this member is the leader or the archive's writer.
     var archiveReport: MemberReport? {
         let progress = metrics.archive.progress ?? .empty
-        guard status.leader == identity.memberID || progress.writer == identity.memberID else {
+        guard status.leader == identity.member || progress.writer == identity.memberID else {
             return nil
         }
         return MemberReport(id: identity.memberID, archive: progress)
     }
 
     /// Records the archive progress that a peer reported.
-    func note(_ progress: ArchiveProgress, of member: UInt64) {
+    func note(_ progress: ArchiveProgress, of member: MemberID) {
         metrics.archive.monitor.withLock {
             $0.receive(progress, from: member, now: MonotonicClock.now)
         }

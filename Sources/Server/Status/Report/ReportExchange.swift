@@ -8,6 +8,7 @@ internal import Etcd
 internal import Machine
 internal import Member
 internal import NIOCore
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -32,7 +33,7 @@ struct ReportExchange {
     fileprivate var round: Round?
     fileprivate var roundCount: UInt64 = 0
 
-    init(of member: UInt64, observer: MemberObserver?) {
+    init(of member: MemberID, observer: MemberObserver?) {
         self.observer = observer
         leaderChanges = LeaderChangeLog(of: member)
     }
@@ -48,7 +49,7 @@ struct ReportExchange {
     /// Records that a connection on the log channel has closed.
     mutating func closed(_ connection: PeerConnection) {
         let now = MonotonicClock.now.milliseconds
-        leaderChanges.disconnected(connection.member, now: now)
+        leaderChanges.disconnected(connection.peer, now: now)
         guard connection.isDialed else { return }
         histories[connection.member, default: LinkHistory()].disconnected(now: now)
     }
@@ -144,7 +145,7 @@ extension PeerNetwork {
             return
         }
         if received.round == 0, let progress = received.archive {
-            reports.observer?.note(progress, of: connection.member)
+            reports.observer?.note(progress, of: connection.peer)
         }
         guard reports.round?.number == received.round, received.id == connection.member,
             let index = reports.round?.awaited.firstIndex(of: received.id)

@@ -125,7 +125,7 @@ import TestSupport
         let begun = asked.send(.put("a", "1"))
         cluster.settle()
         #expect(cluster[leader].replica.failure != nil)
-        #expect(cluster[leader].status.leader == 0)
+        #expect(cluster[leader].status.leader == nil)
         let waiting = asked.send(.put("b", "1"))
         cluster.run(milliseconds: 100)
         #expect(asked.output.outcome(of: waiting) == nil)

@@ -42,8 +42,8 @@ import Transport
         #expect(cluster.ask(0, .put("new", "1")) != nil)
         // In a term that the third has never seen, they would win any election.
         for _ in 0..<3 {
-            _ = cluster.ask(0, .moveLeader(to: ClusterWorld.id(1)))
-            _ = cluster.ask(1, .moveLeader(to: ClusterWorld.id(0)))
+            _ = cluster.ask(0, .moveLeader(to: ClusterWorld.member(1)))
+            _ = cluster.ask(1, .moveLeader(to: ClusterWorld.member(0)))
         }
         cluster.run(milliseconds: 300)
         try cluster.start(2, initialMembers: 3)
@@ -70,7 +70,7 @@ import Transport
         let disk = cluster[full].disk
         disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         cluster.run(milliseconds: 1000)
-        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(full)))
+        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member(full)))
         cluster.run(milliseconds: 3000)
         #expect(cluster.leader != full)
         #expect(cluster.ask(leader, .put("a", "1")) != .failure(EtcdError.noSpace.status))

@@ -120,7 +120,7 @@ import TestSupport
     /// Has the leader hand over to another member.
     private static func transferLeadership(_ cluster: ClusterWorld, to next: Int) throws {
         let leader = try #require(cluster.leader)
-        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(next)))
+        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member(next)))
         #expect(cluster.leader == next)
     }
 

@@ -31,7 +31,7 @@ import TestSupport
         for number in 0..<8 {
             let leader = try #require(cluster.leader)
             _ = cluster.ask(leader, .put("k", "\(number)"))
-            _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id((leader + 1) % 3)))
+            _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member((leader + 1) % 3)))
             cluster.run(milliseconds: 1000)
         }
         #expect(try cluster[0].content().compacted > 1)
@@ -184,7 +184,7 @@ import TestSupport
         cluster[asked].send(.put("k", "1"))
         cluster[asked].turn(at: cluster.now)
         let sent = cluster[asked].output.takeTraffic()
-        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(next)))
+        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member(next)))
         #expect(cluster.leader == next)
         for case (_, .requests(let bytes)) in sent {
             for request in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
@@ -374,7 +374,7 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let target = (leader + 2) % 3
         let writes = (0..<3).map { place in (place, cluster[place].send(.put("m\(place)", "1"))) }
-        let move = cluster[leader].send(.moveLeader(to: ClusterWorld.id(target)))
+        let move = cluster[leader].send(.moveLeader(to: ClusterWorld.member(target)))
         cluster.run(milliseconds: 500)
         #expect(cluster[leader].output.outcome(of: move) == .response([]))
         #expect(cluster.leader == target)
@@ -385,7 +385,7 @@ import TestSupport
             }
         }
         #expect(
-            cluster.ask(leader, .moveLeader(to: ClusterWorld.id(leader)))
+            cluster.ask(leader, .moveLeader(to: ClusterWorld.member(leader)))
                 == .failure(EtcdError.notLeader.status))
         #expect(
             cluster.ask(target, .moveLeader(to: 77))
@@ -399,7 +399,7 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let (target, other) = ((leader + 1) % 3, (leader + 2) % 3)
         let tickets = [target, target, other].map {
-            cluster[leader].send(.moveLeader(to: ClusterWorld.id($0)))
+            cluster[leader].send(.moveLeader(to: ClusterWorld.member($0)))
         }
         cluster.run(milliseconds: 500)
         #expect(cluster.leader == target)
@@ -417,7 +417,7 @@ import TestSupport
         cluster.kill(target)
         cluster.run(milliseconds: 3000)
         #expect(
-            cluster.ask(leader, .moveLeader(to: ClusterWorld.id(target)))
+            cluster.ask(leader, .moveLeader(to: ClusterWorld.member(target)))
                 == .failure(EtcdError.leaderTransferTimeout.status))
         #expect(cluster.leader == leader)
     }

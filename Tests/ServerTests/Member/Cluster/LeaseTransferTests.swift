@@ -56,7 +56,8 @@ import Testing
         // Given one that waits for proof that this member leads
         rig.take(
             ReplicaRequest(
-                origin: .member(ClusterWorld.id((leader + 1) % 3), sequence: 7), body: Self.renewal,
+                origin: .member(ClusterWorld.member((leader + 1) % 3), sequence: 7),
+                body: Self.renewal,
                 byteCount: 8))
         rig.turn(at: cluster.now)
         #expect(try rig.output.takeResponses().isEmpty)

@@ -185,7 +185,7 @@ import Testing
         let directory = PeerDirectory(
             [Self.row(1)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [])
-        for (leader, mayBeOld) in [(0, true), (2, true), (1, false)] as [(UInt64, Bool)] {
+        for (leader, mayBeOld) in [(nil, true), (2, true), (1, false)] as [(MemberID?, Bool)] {
             status.leader = leader
             let response = try #require(
                 directory.respond(to: BootstrapRequest(), by: Self.identity))
@@ -215,7 +215,7 @@ import Testing
         directory.set([Self.row(1), Self.row(2)], removed: [7])
         status.leader = 2
         #expect(directory.admits(Self.hello(3)) != .accept)
-        status.leader = 0
+        status.leader = nil
         // Without data of its own this member can't tell, and takes the log from it alone.
         #expect(directory.admits(Self.hello(3, channel: .forward)) != .accept)
         #expect(directory.admits(Self.hello(3, channel: .snapshot)) != .accept)
@@ -360,7 +360,7 @@ import Testing
         #expect(!isMet(3))
         status.leader = 1
         #expect(!isMet(2))
-        status.leader = 0
+        status.leader = nil
         #expect(isMet(2))
         let urls = directory.reachable.first { $0.id == 2 }?.peerURLs
         #expect(urls == ["http://127.0.0.1:2382", "http://127.0.0.1:9000"])

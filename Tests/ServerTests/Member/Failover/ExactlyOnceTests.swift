@@ -48,7 +48,7 @@ import TestSupport
         var count = 0
         for case (_, .requests(let bytes)) in delayed {
             for fields in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
-                cluster[leader].take(try fields.request(from: ClusterWorld.id(asked)))
+                cluster[leader].take(try fields.request(from: ClusterWorld.member(asked)))
                 count += 1
             }
         }
@@ -90,7 +90,7 @@ import TestSupport
 
     @Test("a request to a leader of an older release is not sent again")
     func olderLeader() throws {
-        cluster[asked].replica.forwardReady(to: ClusterWorld.id(leader), checksTerm: false)
+        cluster[asked].replica.forwardReady(to: ClusterWorld.member(leader), checksTerm: false)
         let ticket = forwardPut(unheardBy: [asked, other])
         cluster.isolate(leader)
         _ = try #require(cluster.awaitLeader(not: leader))
@@ -106,8 +106,8 @@ import TestSupport
         let ticket = cluster[asked].send(.put("k", "v"))
         cluster[asked].turn(at: cluster.now)
         let delayed = cluster[asked].output.takeTraffic()
-        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(other)))
-        _ = cluster.ask(other, .moveLeader(to: ClusterWorld.id(leader)))
+        _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member(other)))
+        _ = cluster.ask(other, .moveLeader(to: ClusterWorld.member(leader)))
         #expect(cluster.leader == leader && hasResponse(ticket, on: asked))
         #expect(try deliver(delayed) == 1 && executions(on: leader) == 1)
     }
@@ -132,7 +132,7 @@ import TestSupport
         let ticket = cluster[asked].send(.put("k", "v"))
         cluster[asked].turn(at: cluster.now)
         let delayed = cluster[asked].output.takeTraffic()
-        cluster[asked].replica.forwardLost(to: ClusterWorld.id(leader))
+        cluster[asked].replica.forwardLost(to: ClusterWorld.member(leader))
         cluster.run(milliseconds: 200)
         #expect(cluster.leader == leader && hasResponse(ticket, on: asked))
         #expect(try deliver(delayed) == 1 && executions(on: leader) == 1)
@@ -142,7 +142,7 @@ import TestSupport
     func lostResponse() {
         let ticket = forwardPut(unheardBy: [asked])
         cluster.cuts = []
-        cluster[asked].replica.forwardLost(to: ClusterWorld.id(leader))
+        cluster[asked].replica.forwardLost(to: ClusterWorld.member(leader))
         cluster.run(milliseconds: 600)
         #expect(hasResponse(ticket, on: asked) && executions(on: asked) == 1)
     }

@@ -1,6 +1,7 @@
 // ForwardTableTests.swift: how much may wait for the leader's answers.
 // Belongs here: the table by itself, in bytes. Never here: members that forward (ClusterTests, ClusterFaultTests).
 
+import Raft
 import Testing
 
 @testable import Etcd
@@ -19,7 +20,7 @@ import Testing
 
     /// Sends a leader as much as may wait; returns the sequences.
     private static func fill(
-        _ table: inout ForwardTable, leader: UInt64, with request: ReplicaRequest = Self.quarter
+        _ table: inout ForwardTable, leader: MemberID, with request: ReplicaRequest = Self.quarter
     ) -> [UInt64] {
         table.setTarget(to: leader, windowBytes: Self.bytesMax)
         var sequences: [UInt64] = []
@@ -126,7 +127,7 @@ import Testing
         var table = ForwardTable(seed: 1)
         let small = Self.request(ReplicaLimits.requestOverheadBytes + 8)
         var counts: [Int] = []
-        for leader in [1, 2, 3] as [UInt64] {
+        for leader in [1, 2, 3] as [MemberID] {
             counts.append(Self.fill(&table, leader: leader, with: small).count)
         }
         let countMax = ReplicaLimits.forwardedRequestsMax
