@@ -144,8 +144,8 @@ let package = Package(
         .target(
             name: "Offline",
             dependencies: [
-                "Settings", "Member", "Machine", "Storage", "Etcd", "Bolt", "CChecksum", "CZlib",
-                "CLZ4", "CSQLite", "Formatting",
+                "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt", "CChecksum",
+                "CZlib", "CLZ4", "CSQLite", "Formatting",
             ],
             path: "Sources/Offline", swiftSettings: strict),
         // The members' health reports, and the findings that `martlet status` and the status page derive from them.

@@ -121,7 +121,9 @@ package final class ServerTrial {
     /// Counts elections and heartbeats during the fault-free warm-up.
     private func warmUp(_ trial: inout Trial) {
         guard settings.warmup > .zero else { return }
-        func term() -> UInt64 { world.nodes.compactMap { $0.process?.status.term }.max() ?? 0 }
+        func term() -> UInt64 {
+            world.nodes.compactMap { $0.process?.status.term.rawValue }.max() ?? 0
+        }
         let first = term()
         world.run(until: world.now.after(microseconds: UInt64(settings.warmup.microseconds)))
         trial[.spurious] = Int(term() - first)

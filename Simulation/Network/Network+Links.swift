@@ -131,7 +131,8 @@ extension Network {
                 dialer.add(.connected(MemberID(link.accepted.member)))
                 acceptor.add(.connected(MemberID(hello.from)))
                 acceptor.add(
-                    .peerReportedLog(MemberID(hello.from), lastIndex: hello.history.lastIndex))
+                    .peerReportedLog(
+                        MemberID(hello.from), lastIndex: LogIndex(hello.history.lastIndex)))
             case .forward:
                 link.checksTerm = true
                 #if SIMULATION

@@ -57,8 +57,8 @@ final class ProcessOutput: ReplicaOutput {
         process?.respond(content, toJoiner: number)
     }
 
-    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
-        process?.fetchSnapshot(from: member.rawValue, corruption: nil, reaching: index)
+    func fetchSnapshot(from member: MemberID, reaching index: LogIndex) {
+        process?.fetchSnapshot(from: member.rawValue, corruption: nil, reaching: index.rawValue)
     }
 
     func fetchSnapshot(from member: MemberID) {
@@ -83,7 +83,7 @@ final class ProcessOutput: ReplicaOutput {
         case .leaderChanged(let term, let leader)
         where isLeading && leader != process.node.identity.member:
             isLeading = false
-            process.world.note(.deposed, process.node.machine, term)
+            process.world.note(.deposed, process.node.machine, term.rawValue)
         default: break
         }
     }
@@ -115,7 +115,7 @@ final class ProcessOutput: ReplicaOutput {
         trackLeadership(of: process, event)
         switch event {
         case .becameLeader(let term):
-            world.note(.becameLeader, process.node.machine, term, 0)
+            world.note(.becameLeader, process.node.machine, term.rawValue, 0)
             world.lastElectionTime = world.now
             world.plan.won(process.node)
         case .quotaReached(true):

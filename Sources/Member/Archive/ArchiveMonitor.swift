@@ -94,8 +94,8 @@ package struct ArchiveMonitor: Sendable {
             progress.lagMilliseconds = max(progress.lagMilliseconds, known.lagMilliseconds)
             return progress
         }
-        let writers = freshReports(now).filter { $0.progress.writer == $0.member.rawValue }.map(
-            \.progress)
+        let writers = freshReports(now).filter { $0.progress.writer == $0.member.rawValue }
+            .map(\.progress)
         if var best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) {
             best.lagMilliseconds = max(best.lagMilliseconds, now.since(unreported?.since ?? now))
             return best

@@ -4,6 +4,7 @@
 // itself have to be archived, and an idle cluster must write nothing.
 
 package import Etcd
+internal import Raft
 package import Storage
 
 extension ArchiveRecord {
@@ -39,7 +40,7 @@ extension Executor {
         }
         guard record != stored else { return record.encoded() }
         try refuseIfCorrupt()
-        record.index = batch.logIndex
+        record.index = batch.logIndex.rawValue
         let bytes = record.encoded()
         try storing { () throws(StorageError) in
             try MetaTable(connection: connection).set(.archive, to: bytes)

@@ -2,6 +2,7 @@
 // Belongs here: each member's connectivity and progress. Never here: rules that use them (ReconfigurationRules).
 // Source: Rules.md K3, K5, K6; etcd's HealthInterval of 5 seconds.
 
+internal import Raft
 internal import Storage
 
 /// The other members as the leader sees them.
@@ -23,7 +24,7 @@ struct ClusterView: Equatable, Sendable {
         let id: UInt64
         var contact: Contact
         /// The highest index up to which the peer's log matches the leader's.
-        var match: UInt64
+        var match: LogIndex
         /// The newest format that the peer accepts; nil if unknown.
         var format: StoreFormat?
     }
@@ -34,7 +35,7 @@ struct ClusterView: Equatable, Sendable {
     /// All members except the leader; a member that is not listed counts as disconnected.
     var peers: [Peer] = []
     /// The index of the last entry on the leader's own disk.
-    var lastIndex: UInt64 = 0
+    var lastIndex: LogIndex = .zero
 
     func contact(with id: UInt64) -> Contact {
         peers.first { $0.id == id }?.contact ?? .none
@@ -43,6 +44,6 @@ struct ClusterView: Equatable, Sendable {
     /// Whether a member's match index has reached 90% of the leader's last index, as in etcd (K6).
     func isCaughtUp(_ id: UInt64) -> Bool {
         guard let peer = peers.first(where: { $0.id == id }) else { return false }
-        return Double(peer.match) >= Double(lastIndex) * 0.9
+        return Double(peer.match.rawValue) >= Double(lastIndex.rawValue) * 0.9
     }
 }

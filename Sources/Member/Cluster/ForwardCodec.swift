@@ -141,8 +141,8 @@ extension ForwardedRequestFields {
     /// Returns nil for kinds of request that are never forwarded.
     package init?(_ request: ForwardedRequest) {
         sequence = request.sequence
-        term = request.sent.term
-        round = request.sent.round
+        term = request.sent.term.rawValue
+        round = request.sent.round.rawValue
         isLightlyLoaded = request.isLightlyLoaded
         isFence = request.isFence
         isRetry = request.isRetry
@@ -217,7 +217,7 @@ extension ForwardedRequestFields {
         var request = ReplicaRequest(
             origin: .member(member, sequence: sequence), body: try body(), byteCount: message.count,
             principal: principal)
-        request.sent = SenderState(term: term, round: round)
+        request.sent = SenderState(term: Term(term), round: ReadRound(round))
         request.isLightlyLoaded = isLightlyLoaded
         request.isFence = isFence
         request.isRetry = isRetry
@@ -331,9 +331,9 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
 extension ForwardedResponseFields {
     package init(_ response: ForwardedResponse) {
         sequence = response.sequence
-        index = response.index
-        term = response.sent.term
-        round = response.sent.round
+        index = response.index.rawValue
+        term = response.sent.term.rawValue
+        round = response.sent.round.rawValue
         switch response.content {
         case .message(let bytes): message = Bytes(bytes)
         case .notTaken: outcome = 1
@@ -356,8 +356,8 @@ extension ForwardedResponseFields {
             content = .failure(RPCStatus(code, text))
         }
         return ForwardedResponse(
-            sequence: sequence, index: index, content: content,
-            sent: SenderState(term: term, round: round))
+            sequence: sequence, index: LogIndex(index), content: content,
+            sent: SenderState(term: Term(term), round: ReadRound(round)))
     }
 }
 
@@ -376,7 +376,8 @@ extension ReplicaRequest {
         return requests.compactMap { request in
             guard case .member(_, let sequence) = request.origin else { return nil }
             return ForwardedResponse(
-                sequence: sequence, index: 0, content: .failure(EtcdError.tooManyRequests.status))
+                sequence: sequence, index: .zero,
+                content: .failure(EtcdError.tooManyRequests.status))
         }
     }
 }

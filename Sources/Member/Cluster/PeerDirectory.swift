@@ -324,11 +324,9 @@ package final class PeerDirectory {
     /// only on the log channel, which is all that this member needs; forwarded requests and page requests are refused.
     /// A known member at a new URL still needs an up-to-date log, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
-        let leader = status.leader
+        let leader = status.leader?.rawValue
         let incarnation = status.incarnation
-        guard leader == nil || leader?.rawValue == hello.from, !hello.url.isEmpty else {
-            return false
-        }
+        guard leader == nil || leader == hello.from, !hello.url.isEmpty else { return false }
         let isUpToDate =
             hello.history.last.isAtLeastAsUpToDate(as: status.last) || isOnlyOtherVoter(hello.from)
         guard incarnation != 0 else {

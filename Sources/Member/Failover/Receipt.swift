@@ -82,8 +82,7 @@ extension EntryReceipts {
                 1,
                 Receipt(
                     member: member.rawValue, sequence: sequence,
-                    response: Bytes(fits ? response : []),
-                    omitsResponse: !fits))
+                    response: Bytes(fits ? response : []), omitsResponse: !fits))
         }
         self.init(entry: entry, list: writer.take())
     }
@@ -91,9 +90,8 @@ extension EntryReceipts {
     /// The receipts of one member's requests; nil if the list is malformed.
     func receipts(of member: MemberID) -> [Receipt]? {
         do throws(WireError) {
-            return try WireList<Receipt>(decoding: list).elements.filter {
-                $0.member == member.rawValue
-            }
+            let all = try WireList<Receipt>(decoding: list).elements
+            return all.filter { $0.member == member.rawValue }
         } catch {
             return nil
         }

@@ -14,9 +14,7 @@ extension Replica {
     /// Queues a fence if a heartbeat shows that the term in which requests were lost is still current.
     func fenceIfNeeded(in term: Term) {
         let end = now.advanced(milliseconds: formerLeaderMilliseconds)
-        guard term == node.term, forwards.beginFence(in: term.rawValue, now: now, until: end) else {
-            return
-        }
+        guard term == node.term, forwards.beginFence(in: term, now: now, until: end) else { return }
         var fence = ReplicaRequest(origin: .nobody, body: .txn(.empty), byteCount: 0)
         (fence.isFence, fence.expires) = (true, end)
         backlog.append(fence)

@@ -21,10 +21,9 @@ extension Replica {
         let last = node.entry(at: published.upperBound.previous).id
         for batch in pipeline.takeOrphans(decidedBy: last) {
             var isCommitted =
-                published.contains(LogIndex(batch.index))
-                && node.entry(at: LogIndex(batch.index)).id.term.rawValue == batch.term
+                published.contains(batch.index) && node.entry(at: batch.index).id.term == batch.term
             #if SIMULATION
-                if ServerBug.orphanAnswered.isPlanted, batch.index <= node.commit.rawValue {
+                if ServerBug.orphanAnswered.isPlanted, batch.index <= node.commit {
                     isCommitted = true
                 }
                 if ServerBug.committedOrphanRetried.isPlanted { isCommitted = false }

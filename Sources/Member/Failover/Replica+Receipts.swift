@@ -18,10 +18,11 @@ extension Replica {
         #if SIMULATION
             if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
         #endif
-        guard case .member(let member, let sequence) = request.origin, request.sent.term != 0 else {
+        guard case .member(let member, let sequence) = request.origin, request.sent.term != .zero
+        else {
             return true
         }
-        return request.sent.term == node.term.rawValue
+        return request.sent.term == node.term
             && role.leadership?.fences.isFenced(sequence, of: member) == false
     }
 
@@ -55,11 +56,11 @@ extension Replica {
         }
         #if SIMULATION
             if ServerBug.forwardedNeverResent.isPlanted {
-                return forwards.markUntraceable { $0.sent.term < node.term.rawValue }
+                return forwards.markUntraceable { $0.sent.term < node.term }
             }
         #endif
         guard let last = entries.last else { return }
-        forwards.takeUnexecuted(before: last.id.term.rawValue).forEach(resend)
+        forwards.takeUnexecuted(before: last.id.term).forEach(resend)
     }
 
     private func settleForwarded(by entry: EntryID) {
@@ -68,7 +69,7 @@ extension Replica {
             #if SIMULATION
                 if ServerBug.missingReceiptsIgnored.isPlanted { return }
             #endif
-            return forwards.markUntraceable { $0.sent.term == entry.term.rawValue }
+            return forwards.markUntraceable { $0.sent.term == entry.term }
         }
         #if SIMULATION
             if ServerBug.receiptsIgnored.isPlanted { return }
@@ -84,9 +85,7 @@ extension Replica {
                 continue
             }
             guard let request = forwards.take(receipt.sequence) else { continue }
-            deliver(
-                .message(receipt.response.array), to: request.origin,
-                dependingOn: entry.index.rawValue)
+            deliver(.message(receipt.response.array), to: request.origin, dependingOn: entry.index)
         }
     }
 }

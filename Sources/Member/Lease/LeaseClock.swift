@@ -4,6 +4,7 @@
 // its deadline, so none is missed; an outdated entry is pushed again when it reaches the top.
 
 internal import Etcd
+internal import Raft
 
 /// A monotonic time in milliseconds, with an arbitrary origin.
 package struct Tick: Hashable, Comparable, Sendable {
@@ -36,7 +37,7 @@ package struct Lease: Equatable, Sendable {
     /// The remaining seconds last persisted in `LeaseTable`; below `timeToLive` only after a lease checkpoint.
     var checkpointed: Int64
     /// The last log entry that persisted the lease; the lease must not be relied on until that entry commits.
-    var entry: UInt64 = 0
+    var entry: LogIndex = .zero
 
     /// Extends the deadline to a full TTL from `now`, unless it is already later.
     mutating func renew(now: Tick) {
@@ -64,7 +65,7 @@ struct LeaseClock: Sendable {
     // Until `until`, expiry is evaluated as of `began`, the start of the last long turn.
     private var stall = (began: Tick(milliseconds: 0), until: Tick(milliseconds: 0))
     /// The commit index; a lease does not expire before the entry that persisted it is committed.
-    var committedIndex: UInt64 = 0
+    var committedIndex: LogIndex = .zero
 
     /// The heap is rebuilt once it exceeds two entries per lease by this many.
     private static let heapSpare = 64
@@ -144,7 +145,7 @@ struct LeaseClock: Sendable {
     }
 
     /// Records a lease checkpoint, which persisted the remaining seconds in log entry `entry`.
-    mutating func checkpoint(_ id: Int64, remaining: Int64, entry: UInt64) {
+    mutating func checkpoint(_ id: Int64, remaining: Int64, entry: LogIndex) {
         // The next renewal must go through the replica, which persists the reset of the TTL.
         unshare(id)
         leases[id]?.checkpointed = remaining

@@ -66,12 +66,12 @@ extension Replica {
             entry.index > node.last.index || node.entry(at: entry.index).id != entry,
             let isNew = role.followerState?.noteOversized(entry, commit: commit, now: now)
         else { return false }
-        if isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
+        if isNew { output.report(.batchExceedsBudget(index: entry.index)) }
         let electionTimeout = settings.electionTimeoutMilliseconds
         let decision = role.followerState?.oversized?.decide(
             now: now, electionTimeout: electionTimeout)
         if decision == .fetchSnapshot {
-            output.fetchSnapshot(from: message.from, reaching: entry.index.rawValue)
+            output.fetchSnapshot(from: message.from, reaching: entry.index)
         }
         return decision != .accept
     }

@@ -40,8 +40,8 @@ struct ProposedBatch {
         }
     }
 
-    let index: UInt64
-    let term: UInt64
+    let index: LogIndex
+    let term: Term
     /// The size of the batch's log entries.
     let byteCount: Int
     fileprivate(set) var responses: [Response]
@@ -86,7 +86,7 @@ struct BatchPipeline {
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }
     /// The log indexes of the first and the last batch in flight.
-    var indexes: ClosedRange<UInt64>? {
+    var indexes: ClosedRange<LogIndex>? {
         guard let first = batches.first, let last = batches.last else { return nil }
         return first.index...last.index
     }
@@ -145,14 +145,14 @@ struct BatchPipeline {
     mutating func add(_ batch: ProposedBatch) {
         precondition(
             batches.last.map { $0.index < batch.index } ?? true,
-            "batch \(batch.index) comes after \(batches.last?.index ?? 0)")
+            "batch \(batch.index.rawValue) comes after \(batches.last?.index.rawValue ?? 0)")
         batches.append(batch)
         batches[count - 1].callCount = batch.responses.count(where: { $0.origin.isCall })
         batches[count - 1].responseBytes = batch.responses.reduce(0) { $0 + $1.byteCount }
     }
 
     /// Attaches responses to the first batch at or after `index`; returns false if there is none.
-    mutating func hold(_ responses: [ProposedBatch.Response], until index: UInt64) -> Bool {
+    mutating func hold(_ responses: [ProposedBatch.Response], until index: LogIndex) -> Bool {
         guard let position = batches.firstIndex(where: { $0.index >= index }) else { return false }
         batches[position].responses += responses
         batches[position].responseBytes += responses.reduce(0) { $0 + $1.byteCount }
@@ -160,7 +160,7 @@ struct BatchPipeline {
     }
 
     /// Removes and returns the oldest batch if it is at or before the commit index `index`.
-    mutating func takeCommitted(through index: UInt64) -> ProposedBatch? {
+    mutating func takeCommitted(through index: LogIndex) -> ProposedBatch? {
         guard let first = batches.first, first.index <= index else { return nil }
         return batches.removeFirst()
     }
@@ -204,7 +204,7 @@ struct BatchPipeline {
     /// That includes all orphans of earlier terms, because no entry of an earlier term can follow `last`.
     mutating func takeOrphans(decidedBy last: EntryID) -> [ProposedBatch] {
         let isDecided = { (batch: ProposedBatch) in
-            batch.index <= last.index.rawValue || batch.term < last.term.rawValue
+            batch.index <= last.index || batch.term < last.term
         }
         defer { orphans.removeAll(where: isDecided) }
         return orphans.filter(isDecided)

@@ -45,5 +45,5 @@ struct FollowerState {
     }
 
     /// Whether this member lacks committed entries because it had no capacity to accept them.
-    func lacksEntries(applied: UInt64) -> Bool { refusedBytes > 0 && committed.rawValue > applied }
+    func lacksEntries(applied: LogIndex) -> Bool { refusedBytes > 0 && committed > applied }
 }

@@ -44,7 +44,7 @@ extension Replica {
 
     /// Applies an entry to the tip, unless it is already applied.
     func apply(_ entry: Entry) throws(StorageError) {
-        if entry.id.index.rawValue > pages.tipState.index { try pages.apply(entry) }
+        if entry.id.index > pages.tipState.logIndex { try pages.apply(entry) }
     }
 
     private func publishOthers(_ range: Range<LogIndex>) throws(StorageError) {
@@ -72,9 +72,9 @@ extension Replica {
     private func publishOwn(through index: LogIndex) {
         publishPages(through: EntryID(term: node.term, index: index))
         var changesMembers = false
-        var last = index.rawValue
+        var last = index
         #if SIMULATION
-            if ServerBug.answeredWithFormer.isPlanted { last += 1 }
+            if ServerBug.answeredWithFormer.isPlanted { last = last.next }
         #endif
         while let batch = pipeline.takeCommitted(through: last) {
             publication.advance(to: batch.header.revision)
@@ -98,8 +98,8 @@ extension Replica {
 
     private func publishPages(through last: EntryID) {
         pages.publish(through: last.index.rawValue, term: last.term.rawValue)
-        status.committed = node.commit.rawValue
-        tip?.executor.leases.committedIndex = last.index.rawValue
+        status.committed = node.commit
+        tip?.executor.leases.committedIndex = last.index
         publishStatus()
         for loop in status.takePublishWaiters(publication.loops) {
             output.post(.published, to: loop)

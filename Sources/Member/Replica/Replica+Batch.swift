@@ -119,9 +119,9 @@ extension Replica {
     ) throws(StorageError) -> ArraySlice<ReplicaRequest> {
         let executor = tip.executor
         executor.beginBatch(
-            now: now, term: node.term.rawValue, bytesInUse: status.bytesInUse,
+            now: now, term: node.term, bytesInUse: status.bytesInUse,
             isDiskFull: diskSpace.isFull, recordsEvents: publication.isWatched,
-            logIndex: node.last.index.next.rawValue, budget: capacity.budget)
+            logIndex: node.last.index.next, budget: capacity.budget)
         var responses: [ProposedBatch.Response] = []
         responses.reserveCapacity(chunk.count)
         var rest = chunk
@@ -259,13 +259,13 @@ extension Replica {
             try perform(effects)
             return false
         }
-        let last = first.index.rawValue + UInt64(payloads.count - 1)
+        let last = first.index.advanced(by: payloads.count - 1)
         let pageBytes = pages.pendingBytes
-        pages.seal(index: last, term: first.term.rawValue)
+        pages.seal(index: last.rawValue, term: first.term.rawValue)
         issueReceipts(of: node.last, responses: responses)
         pipeline.add(
             ProposedBatch(
-                index: last, term: first.term.rawValue, byteCount: byteCount, responses: responses,
+                index: last, term: first.term, byteCount: byteCount, responses: responses,
                 events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.memberRegistry.hasChanged,
                 operations: executor.takeOperations(),
@@ -274,7 +274,9 @@ extension Replica {
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.
-                for response in pipeline.takeNewestResponses() { post(response, dependingOn: 0) }
+                for response in pipeline.takeNewestResponses() {
+                    post(response, dependingOn: .zero)
+                }
             }
         #endif
         status.leases = executor.leases.count

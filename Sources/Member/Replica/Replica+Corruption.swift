@@ -75,12 +75,9 @@ extension Replica {
     /// be no leader without this member's vote, and the leader may not be an initial member.
     private var repairSources: [MemberID] {
         let known = node.membership.members
-        let others = (known.isEmpty ? settings.initialMembers.map(\.member) : known).filter {
-            $0 != node.id
-        }
-        guard let leader = node.leader, leader != node.id else {
-            return others
-        }
+        let all = known.isEmpty ? settings.initialMembers.map(\.member) : known
+        let others = all.filter { $0 != node.id }
+        guard let leader = node.leader, leader != node.id else { return others }
         return [leader] + others.filter { $0 != leader }
     }
 

@@ -24,7 +24,7 @@ extension Replica {
         if !effects.sendAfterSave.isEmpty {
             saves.hold(effects.sendAfterSave, until: effects.saveNumber)
         }
-        status.term = node.term.rawValue
+        status.term = node.term
         status.note(last: node.last)
         if let leadership = effects.leadership { try handleLeadershipChange(leadership) }
         if let membership = effects.membership { noteMembership(membership) }
@@ -132,7 +132,7 @@ extension Replica {
             // opens the tip.
             sendHeartbeats()
             if try applyLogToTip(), try openTipUnlessCorrupt() { acceptBacklog() }
-            output.report(.becameLeader(term: term.rawValue))
+            output.report(.becameLeader(term: term))
         case .steppedDown(let term, let leader):
             stepDown()
             note(leader, in: term)
@@ -147,7 +147,7 @@ extension Replica {
         status.leader = leader
         status.readsLocally = false
         forwards.resume()
-        output.report(.leaderChanged(term: term.rawValue, leader: status.leader))
+        output.report(.leaderChanged(term: term, leader: status.leader))
     }
 
     /// Immediately sends heartbeats, along with the messages already queued for peers.
@@ -168,7 +168,7 @@ extension Replica {
     ///
     /// - Returns: false if the database is corrupt, in which case this member will soon give up leadership.
     private func applyLogToTip() throws(StorageError) -> Bool {
-        let first = LogIndex(pages.tipState.index + 1)
+        let first = pages.tipState.logIndex.next
         guard first <= node.last.index else { return true }
         var parts = BatchParts()
         for entry in node.entries(in: first..<node.last.index.next) {

@@ -23,7 +23,7 @@ extension Replica {
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
         forwards.setTarget(to: leader, windowBytes: capacity.budget.forwardWindowBytes)
-        let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
+        let heard = SenderState(term: node.term, round: node.heardRound)
         let (frame, expired) = forwards.takeFrame(from: &backlog, heard: heard, now: now)
         expired.forEach(drop)
         if !frame.isEmpty { output.forward(frame, to: leader) }
@@ -67,7 +67,7 @@ extension Replica {
         guard let leader = node.leader else { return }
         #if SIMULATION
             if ServerBug.resentAtElection.isPlanted {
-                backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term.rawValue))
+                backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term))
             }
         #endif
         forwards.takeLeaseQueries(exceptTo: leader).forEach(requeue)
@@ -95,11 +95,9 @@ extension Replica {
     /// Handles the leader's response to a forwarded request.
     package func receivedResponse(_ response: ForwardedResponse) {
         // Process the read round even if a receipt has already completed the request.
-        if response.sent.round > 0 {
+        if response.sent.round != .zero {
             guarded { () throws(StorageError) in
-                try perform(
-                    node.step(
-                        .heard(ReadRound(response.sent.round), in: Term(response.sent.term))))
+                try perform(node.step(.heard(response.sent.round, in: response.sent.term)))
             }
         }
         let step = forwards.receive(
@@ -131,7 +129,7 @@ extension Replica {
     private func requeueAfterRefusal(_ request: ReplicaRequest) {
         requeue(request)
         // Back off only if the refusal is from the current term; a former leader's says nothing about the current one.
-        guard request.sent.term == node.term.rawValue else { return }
+        guard request.sent.term == node.term else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
     }
 
@@ -146,26 +144,25 @@ extension Replica {
 
     /// Treats the term and round in a forwarded request as a heartbeat response from its sender.
     func acknowledged(by member: MemberID, _ sent: SenderState) {
-        guard sent.term == node.term.rawValue else { return }
+        guard sent.term == node.term else { return }
         reads.notePeerRequest(now: now)
-        guard sent.round > 0 else { return }
+        guard sent.round != .zero else { return }
         received(
             Message(
-                from: member, to: node.id, term: Term(sent.term),
-                body: .heartbeatAnswer(round: ReadRound(sent.round))))
+                from: member, to: node.id, term: sent.term,
+                body: .heartbeatAnswer(round: sent.round)))
     }
 
     /// The term and read round to attach to responses to forwarded requests.
     var senderState: SenderState {
         let round = node.quietRound
-        return round == .zero
-            ? SenderState() : SenderState(term: node.term.rawValue, round: round.rawValue)
+        return round == .zero ? SenderState() : SenderState(term: node.term, round: round)
     }
 
     /// Whether a forwarded request proves that this member is still the leader.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
-        return node.isConfirmed(by: member, sentIn: Term(request.sent.term))
+        return node.isConfirmed(by: member, sentIn: request.sent.term)
     }
 
     /// Returns a forwarded request to its sender unexecuted, so that the sender can retry it.

@@ -7,29 +7,30 @@ internal import Storage
 
 extension Replica {
     /// Traps if a response that is about to be sent depends on an uncommitted entry.
-    func checkResponse(dependingOn index: UInt64) {
+    func checkResponse(dependingOn index: LogIndex) {
         precondition(
-            index <= node.commit.rawValue,
-            "an answer leaves that rests on entry \(index), committed \(node.commit.rawValue)")
+            index <= node.commit,
+            "an answer leaves that rests on entry \(index.rawValue), committed \(node.commit.rawValue)"
+        )
     }
 
     /// Traps if an invariant that must hold between turns is violated.
     func checkInvariants() {
         let published = status.applied
-        let tip = pages.tipState.index
+        let tip = pages.tipState.logIndex
         precondition(
-            published <= node.commit.rawValue,
-            "published \(published), committed \(node.commit.rawValue)")
-        precondition(published <= tip, "published \(published), tip \(tip)")
+            published <= node.commit,
+            "published \(published.rawValue), committed \(node.commit.rawValue)")
+        precondition(published <= tip, "published \(published.rawValue), tip \(tip.rawValue)")
         let leads = role.leadership != nil
         precondition(
             leads == (node.role == .leader), "\(leads ? "leads" : "follows") as \(node.role)")
         guard let open = pipeline.indexes else { return }
         precondition(
-            leads && open.upperBound <= node.last.index.rawValue,
-            "batch \(open.upperBound) in flight, last \(node.last.index.rawValue)")
+            leads && open.upperBound <= node.last.index,
+            "batch \(open.upperBound.rawValue) in flight, last \(node.last.index.rawValue)")
         precondition(
             published < open.lowerBound,
-            "batch \(open.lowerBound) was not answered, published \(published)")
+            "batch \(open.lowerBound.rawValue) was not answered, published \(published.rawValue)")
     }
 }

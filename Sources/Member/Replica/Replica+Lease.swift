@@ -29,7 +29,7 @@ extension Replica {
         let response = ProposedBatch.Response(to: request.origin, .message(message))
         // The list of leases is this member's own view (L5), so it needs no quorum once everything is committed.
         if case .leaseLeases = request.body, pipeline.isEmpty, hasCommittedInTerm {
-            post(response, dependingOn: pages.tipState.index)
+            post(response, dependingOn: pages.tipState.logIndex)
         } else {
             respond([response], isConfirmed: isConfirmed(by: request))
         }
@@ -178,10 +178,10 @@ extension Replica {
     ///   - entry: the last entry that the responses depend on; nil for all entries in flight.
     ///   - isConfirmed: whether the request itself has already confirmed leadership.
     func respond(
-        _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil,
+        _ responses: [ProposedBatch.Response], dependingOn entry: LogIndex? = nil,
         isConfirmed: Bool = false
     ) {
-        let entry = entry ?? pipeline.indexes?.upperBound ?? 0
+        let entry = entry ?? pipeline.indexes?.upperBound ?? .zero
         guard status.readsLocally || isConfirmed else {
             for respond in responses {
                 status.countRead()

@@ -13,7 +13,7 @@ extension Replica {
     func noteRestored() throws(StorageError) {
         publication.advance(to: pages.committedState.header.revision)
         publishStatus()
-        status.committed = node.commit.rawValue
+        status.committed = node.commit
         status.isLearner = node.membership.learners.contains(node.id)
         try noteMembers()
     }
@@ -112,7 +112,7 @@ extension Replica {
 
     /// The state of the peers, for validating membership changes (K3, K6).
     var clusterView: ClusterView {
-        var view = ClusterView(lastIndex: node.durable.rawValue)
+        var view = ClusterView(lastIndex: node.durable)
         for row in publishedMembers.rows where row.member != node.id {
             let progress = node.progress(of: row.member)
             view.peers.append(
@@ -120,7 +120,7 @@ extension Replica {
                     id: row.id,
                     contact: publishedMembers.contact(
                         with: row.member, isResponsive: progress?.isActive ?? false, now: now),
-                    match: progress?.match.rawValue ?? 0,
+                    match: progress?.match ?? .zero,
                     format: publishedMembers.format(of: row.member)))
         }
         return view
@@ -171,9 +171,8 @@ extension Replica {
         let ready = publishedMembers.rows.filter { row in
             guard row.role == .joining || row.isLearner && promotesAll else { return false }
             // Skip promotions that would be refused: even a refused request costs a log entry.
-            guard node.isResponsive(row.member), let progress = node.progress(of: row.member) else {
-                return false
-            }
+            let id = row.member
+            guard node.isResponsive(id), let progress = node.progress(of: id) else { return false }
             return progress.match >= mark && isPromotable(row)
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }

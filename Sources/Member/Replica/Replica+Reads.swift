@@ -19,8 +19,7 @@ extension Replica {
 
     func noteReads(_ effects: Effects) {
         for read in effects.readStates {
-            reads.resolve(
-                read.context, index: read.index.rawValue, begun: status.readsBegun, now: now)
+            reads.resolve(read.context, index: read.index, begun: status.readsBegun, now: now)
         }
         for context in effects.readsFailed {
             reads.failed(context, pause: now.advanced(milliseconds: settings.tickMilliseconds))

@@ -5,16 +5,14 @@ internal import Raft
 
 extension Replica {
     /// Checks the last log index that a member reported on connecting for lost entries.
-    func peerReportedLog(_ member: MemberID, lastIndex: UInt64) {
+    func peerReportedLog(_ member: MemberID, lastIndex: LogIndex) {
         guard hasCommittedInTerm,
             let found = regression.check(
-                member, endsAt: LogIndex(lastIndex),
-                committed: EntryID(term: node.term, index: node.commit))
+                member, endsAt: lastIndex, committed: EntryID(term: node.term, index: node.commit))
         else { return }
         status.note(lost: regression.lost)
         output.report(
-            .logWentBackwards(
-                member: member, acknowledged: found.through.index.rawValue, last: lastIndex))
+            .logWentBackwards(member: member, acknowledged: found.through.index, last: lastIndex))
     }
 
     /// Records a message's evidence of lost entries; returns false if the message must not reach Raft.
@@ -24,8 +22,7 @@ extension Replica {
         {
             output.report(
                 .logWentBackwards(
-                    member: node.id, acknowledged: entry.index.rawValue,
-                    last: node.last.index.rawValue))
+                    member: node.id, acknowledged: entry.index, last: node.last.index))
         }
         switch message.body {
         case .appendAccepted(let match):

@@ -34,7 +34,7 @@ extension Replica {
         let executor = try Executor(
             connection: connection, identity: settings.identity, settings: settings.executor,
             leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
-            leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.index,
+            leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.logIndex,
             sendHeartbeats: { [unowned self] in sendHeartbeats() })
         if let carriedState { executor.resume(with: carriedState) }
         executor.leases.committedIndex = status.applied
@@ -115,7 +115,7 @@ extension Replica {
         issueReceipts(of: first, responses: [])
         pipeline.add(
             ProposedBatch(
-                index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
+                index: first.index, term: first.term, byteCount: payload.count,
                 responses: [], events: [], header: header, changesMembers: true))
         try perform(effects)
     }

@@ -11,9 +11,7 @@ extension Replica {
     /// Transfers leadership to a member, or responds with an error (M9).
     func transferLeadership(to target: MemberID, for origin: RequestOrigin) {
         guard tip != nil else { return fail(origin, .notLeader) }
-        if target == node.id {
-            return deliver(.message([]), to: origin)
-        }
+        if target == node.id { return deliver(.message([]), to: origin) }
         guard node.membership.voters.contains(target) else {
             return fail(origin, .badLeaderTransferee)
         }

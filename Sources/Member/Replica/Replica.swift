@@ -42,7 +42,7 @@ package protocol ReplicaOutput: AnyObject {
     /// Starts fetching a snapshot from a member, unless a fetch is already running.
     func fetchSnapshot(from member: MemberID)
     /// Fetches a member's snapshot only if it includes entry `index`; otherwise `snapshotUseless` is reported.
-    func fetchSnapshot(from member: MemberID, reaching index: UInt64)
+    func fetchSnapshot(from member: MemberID, reaching index: LogIndex)
     /// Reports an event to the operator.
     func report(_ event: ReplicaEvent)
     /// Records an activity for metrics.
@@ -204,7 +204,7 @@ package final class Replica {
             && requests.count <= ReplicaLimits.queuedRequestsMax
             && requests.allSatisfy { $0.body.kind.isLogged }
         if isQueuedWhole {
-            for request in requests where request.sent.round > 0 {
+            for request in requests where request.sent.round != .zero {
                 if case .member(let member, _) = request.origin {
                     acknowledged(by: member, request.sent)
                 }
@@ -324,7 +324,7 @@ package final class Replica {
     /// Handles a request that needs no log entry, and queues any other request.
     func accept(_ request: ReplicaRequest) {
         guard failure == nil else { return reject(request.origin) }
-        if case .member(let member, _) = request.origin, request.sent.term > 0 {
+        if case .member(let member, _) = request.origin, request.sent.term != .zero {
             acknowledged(by: member, request.sent)
         }
         switch request.body {
@@ -368,7 +368,7 @@ package final class Replica {
     }
 
     /// - Parameter index: the last entry that the response depends on, which is already published.
-    func post(_ response: ProposedBatch.Response, dependingOn index: UInt64) {
+    func post(_ response: ProposedBatch.Response, dependingOn index: LogIndex) {
         switch response.content {
         case .outcome(let outcome): deliver(outcome, to: response.origin, dependingOn: index)
         case .renewed(let lease):
@@ -380,8 +380,9 @@ package final class Replica {
     /// Sends a request's outcome to its origin; every response leaves the replica through this function.
     ///
     /// - Parameter index: the last entry that the outcome depends on; 0 for none.
-    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0)
-    {
+    func deliver(
+        _ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: LogIndex = .zero
+    ) {
         checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):

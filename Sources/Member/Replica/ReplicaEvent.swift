@@ -6,9 +6,9 @@ package import Storage
 
 /// An event that the replica reports to operators.
 package enum ReplicaEvent: Equatable, Sendable {
-    case becameLeader(term: UInt64)
+    case becameLeader(term: Term)
     /// Another member leads; `leader` is nil if no leader is known.
-    case leaderChanged(term: UInt64, leader: MemberID?)
+    case leaderChanged(term: Term, leader: MemberID?)
     case membersChanged([MemberRow], removed: [UInt64])
     /// The database is corrupt.
     case corrupt(StorageError)
@@ -19,7 +19,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// A peer has the same cluster ID but data of another incarnation, so its messages are ignored.
     case otherIncarnation(of: MemberID)
     /// A member, this one or another, acknowledged committed entries that its log no longer has.
-    case logWentBackwards(member: MemberID, acknowledged: UInt64, last: UInt64)
+    case logWentBackwards(member: MemberID, acknowledged: LogIndex, last: LogIndex)
     /// This member was removed from the cluster; the process has to stop.
     case removed
     case transferringLeadership(to: MemberID, reason: String)
@@ -30,7 +30,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// A batch was discarded because of this transient error, and its requests are executed again.
     case batchRepeated(StorageError)
     /// The leader sent a batch that this member cannot apply within its memory budget.
-    case batchExceedsBudget(index: UInt64)
+    case batchExceedsBudget(index: LogIndex)
     /// The store has failed; the process has to stop.
     case stopped(StorageError)
     /// A compaction has removed its last row.

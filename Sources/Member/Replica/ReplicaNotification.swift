@@ -20,7 +20,7 @@ package enum ReplicaNotification: Sendable {
     case connected(MemberID)
     case disconnected(MemberID)
     /// A member has opened its Raft connection and reported its last log index.
-    case peerReportedLog(MemberID, lastIndex: UInt64)
+    case peerReportedLog(MemberID, lastIndex: LogIndex)
     /// The forwarding connection to a member was established, broke, or refused the requests with these sequences.
     case forwardReady(MemberID, checksTerm: Bool)
     case forwardLost(MemberID)

@@ -51,9 +51,9 @@ package final class SharedStatus: Sendable {
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
 
-    package var term: UInt64 {
-        get { atomicTerm.load(ordering: .relaxed) }
-        set { atomicTerm.store(newValue, ordering: .relaxed) }
+    package var term: Term {
+        get { Term(atomicTerm.load(ordering: .relaxed)) }
+        set { atomicTerm.store(newValue.rawValue, ordering: .relaxed) }
     }
 
     /// The leader's member id; nil if none is known.
@@ -131,19 +131,19 @@ package final class SharedStatus: Sendable {
     }
 
     /// The last index known to be committed.
-    package var committed: UInt64 {
-        get { atomicCommitted.load(ordering: .relaxed) }
-        set { atomicCommitted.store(newValue, ordering: .relaxed) }
+    package var committed: LogIndex {
+        get { LogIndex(atomicCommitted.load(ordering: .relaxed)) }
+        set { atomicCommitted.store(newValue.rawValue, ordering: .relaxed) }
     }
 
     /// The last index whose pages are published.
-    package var applied: UInt64 {
-        get { atomicApplied.load(ordering: .acquiring) }
-        set { atomicApplied.store(newValue, ordering: .releasing) }
+    package var applied: LogIndex {
+        get { LogIndex(atomicApplied.load(ordering: .acquiring)) }
+        set { atomicApplied.store(newValue.rawValue, ordering: .releasing) }
     }
 
     /// The term of the last applied entry; once it is the leader's own term, all earlier commits are applied.
-    package var appliedTerm: UInt64 { atomicAppliedTerm.load(ordering: .relaxed) }
+    package var appliedTerm: Term { Term(atomicAppliedTerm.load(ordering: .relaxed)) }
 
     /// Whether the published state is linearizable without a read index, because this leader is the sole voter (G7).
     ///
@@ -383,6 +383,6 @@ package final class SharedStatus: Sendable {
         atomicAuthMark.store(AuthMark(header: state.header).rawValue, ordering: .releasing)
         atomicFormat.store(state.header.format.version, ordering: .relaxed)
         atomicAppliedTerm.store(state.term, ordering: .relaxed)
-        applied = state.index
+        applied = state.logIndex
     }
 }

@@ -17,7 +17,7 @@ internal import Raft
 struct ForwardTable {
     /// The replica's next step after a response from the leader.
     enum Step {
-        case deliver(to: RequestOrigin, dependingOn: UInt64)
+        case deliver(to: RequestOrigin, dependingOn: LogIndex)
         case requeue(ReplicaRequest)
         case requeueRefused(ReplicaRequest)
         case resendFenced
@@ -40,7 +40,7 @@ struct ForwardTable {
         /// When the client gets `pendingFailure`; a traceable request waits until it expires.
         var deadline: Tick? { pendingFailure.map { isTraceable ? request.expires : $0.due } }
 
-        func awaitsFence(in term: UInt64) -> Bool {
+        func awaitsFence(in term: Term) -> Bool {
             isTraceable && pendingFailure != nil && request.sent.term == term && !request.isFence
         }
     }
@@ -66,7 +66,7 @@ struct ForwardTable {
     /// The total cost of the requests in `sent`.
     private var byteCount = 0
     /// The current leader, with the number and bytes of the requests that await its response.
-    private var target: (leader: MemberID, count: Int, byteCount: Int) = (MemberID(0), 0, 0)
+    private var target: (leader: MemberID, count: Int, byteCount: Int) = (.nobody, 0, 0)
     /// Frames without any response yet: the last sequence of each, and when it was sent.
     private var unacknowledgedFrames: [(last: UInt64, sent: Tick)] = []
     /// Forwarding pauses until this time, because no member accepted the last attempt.
@@ -76,9 +76,9 @@ struct ForwardTable {
     /// The members that, according to their latest connection, refuse requests from other terms.
     private var termCheckers: [MemberID] = []
     /// The log has decided all traceable requests of earlier terms.
-    private var settledTerm: UInt64 = 0
+    private var settledTerm: Term = .zero
     /// A fence that the leader has executed (Replica+Fence.swift), and when another may be sent.
-    private var fence: (sequence: UInt64, term: UInt64, index: UInt64)?
+    private var fence: (sequence: UInt64, term: Term, index: LogIndex)?
     private var nextFence = Tick(milliseconds: 0)
     /// The newest read round, with its term, that was acknowledged to the leader.
     private var lastReported = SenderState()
@@ -241,7 +241,7 @@ struct ForwardTable {
     ///
     /// - Parameter heldBytesMax: the size of held responses above which a large one is replaced with an error.
     mutating func receive(
-        _ response: ForwardedResponse, term: Term, applied: UInt64, heldBytesMax: Int, now: Tick
+        _ response: ForwardedResponse, term: Term, applied: LogIndex, heldBytesMax: Int, now: Tick
     ) -> Step? {
         if case .failure(let status) = response.content,
             status == EtcdError.timeoutLeaderFailure.status
@@ -263,14 +263,14 @@ struct ForwardTable {
         if case .notTaken = response.content { return .requeueRefused(request) }
         // The request's term proved leadership only at the time of sending. If the term has changed since, the next
         // leader may have revoked the lease before this response arrived, so ask that leader.
-        guard !request.body.kind.isLeaseQuery || request.sent.term == term.rawValue else {
+        guard !request.body.kind.isLeaseQuery || request.sent.term == term else {
             return .requeue(request)
         }
         if response.index <= applied {
             return .deliver(to: request.origin, dependingOn: response.index)
         }
         if request.body.isKeepAlive, response.renewsLease {
-            return .deliver(to: request.origin, dependingOn: 0)
+            return .deliver(to: request.origin, dependingOn: .zero)
         }
         hold(
             heldBytes > heldBytesMax ? ForwardFrames.droppingIfLarge(response) : response,
@@ -294,7 +294,7 @@ struct ForwardTable {
     }
 
     /// Returns whether requests of a term need a fence now; if so, the next fence is not due before `end`.
-    mutating func beginFence(in term: UInt64, now: Tick, until end: Tick) -> Bool {
+    mutating func beginFence(in term: Term, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFence,
             sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
         else { return false }
@@ -303,7 +303,7 @@ struct ForwardTable {
     }
 
     /// Takes the lost requests that preceded a fence, once its index is applied; they are known to have had no effect.
-    mutating func takeFenced(applied: UInt64) -> [ReplicaRequest] {
+    mutating func takeFenced(applied: LogIndex) -> [ReplicaRequest] {
         guard let (sequence, term, index) = fence, index <= applied else { return [] }
         fence = nil
         return takeSent { $0.sequence < sequence && $0.awaitsFence(in: term) }
@@ -321,7 +321,7 @@ struct ForwardTable {
     }
 
     /// Takes the traceable requests of earlier terms, once an entry of `term` is applied; they had no effect.
-    mutating func takeUnexecuted(before term: UInt64) -> [ReplicaRequest] {
+    mutating func takeUnexecuted(before term: Term) -> [ReplicaRequest] {
         guard term > settledTerm else { return [] }
         settledTerm = term
         return takeSent { $0.isTraceable && $0.request.sent.term < term }
@@ -392,7 +392,7 @@ struct ForwardTable {
 
     /// Takes the held responses whose index is now applied, in arrival order.
     mutating func release(
-        applied: UInt64
+        applied: LogIndex
     ) -> [(response: ForwardedResponse, origin: RequestOrigin)] {
         takeHeld { $0.response.index <= applied }.map { ($0.response, $0.request.origin) }
     }

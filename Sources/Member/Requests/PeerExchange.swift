@@ -2,6 +2,8 @@
 // Belongs here: forwarded requests and their responses. Never here: their encoding (Cluster/).
 // Source: Replication.md, "Request forwarding".
 
+package import Raft
+
 /// A request that a member forwards to the leader.
 package struct ForwardedRequest: Sendable {
     /// The sender's sequence number; never reused, even after a restart.
@@ -24,20 +26,20 @@ package struct ForwardedRequest: Sendable {
 
 /// The sender's Raft term and read round at the time of sending; zero means unknown or nothing to report.
 package struct SenderState: Hashable, Sendable {
-    var term: UInt64 = 0
-    var round: UInt64 = 0
+    var term: Term = .zero
+    var round: ReadRound = .zero
 }
 
 package struct ForwardedResponse: Sendable {
     let sequence: UInt64
     /// The log index that the forwarding member must apply before it responds to its client.
-    let index: UInt64
+    let index: LogIndex
     package let content: RequestOutcome
     /// The leader's term, and the read round that awaits acknowledgment, if any.
     var sent = SenderState()
 
     package init(
-        sequence: UInt64, index: UInt64, content: RequestOutcome,
+        sequence: UInt64, index: LogIndex, content: RequestOutcome,
         sent: SenderState = SenderState()
     ) {
         (self.sequence, self.index, self.content, self.sent) = (sequence, index, content, sent)

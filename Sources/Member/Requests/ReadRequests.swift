@@ -10,7 +10,7 @@ enum ReadWaiter {
     /// A caller that wants to read the published state.
     case reader(RequestOrigin)
     /// A response that requires confirmed leadership and the entries up to an index; invalid once leadership is lost.
-    case response(ProposedBatch.Response, after: UInt64)
+    case response(ProposedBatch.Response, after: LogIndex)
 
     /// The caller to notify on failure.
     var origin: RequestOrigin {
@@ -21,8 +21,8 @@ enum ReadWaiter {
     }
 
     /// The index that has to be applied in addition to the read index.
-    fileprivate var requiredIndex: UInt64 {
-        if case .response(_, let index) = self { index } else { 0 }
+    fileprivate var requiredIndex: LogIndex {
+        if case .response(_, let index) = self { index } else { .zero }
     }
 }
 
@@ -38,7 +38,7 @@ struct ReadRequests {
     private var waiting: [ReadWaiter] = []
     private var rounds: [Round] = []
     /// Waiters that have their read index and wait for it to be applied.
-    private var indexed: [(index: UInt64, waiters: [ReadWaiter])] = []
+    private var indexed: [(index: LogIndex, waiters: [ReadWaiter])] = []
     private var counter: UInt64
     private var pausedUntil = Tick(milliseconds: 0)
     /// The current timeout of a read index request.
@@ -117,7 +117,7 @@ struct ReadRequests {
     }
 
     /// Records the read index of a round; an abandoned context is ignored.
-    mutating func resolve(_ context: ReadContext, index: UInt64, begun: Int, now: Tick) {
+    mutating func resolve(_ context: ReadContext, index: LogIndex, begun: Int, now: Tick) {
         guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
         coalescer.responseReceived(begun: begun, now: now)
         retryMilliseconds = ReplicaLimits.readRetryMilliseconds
@@ -154,7 +154,7 @@ struct ReadRequests {
     }
 
     /// Takes the waiters whose index is at most `applied`.
-    mutating func release(applied: UInt64) -> [ReadWaiter] {
+    mutating func release(applied: LogIndex) -> [ReadWaiter] {
         #if SIMULATION
             if ServerBug.readBeforeApplied.isPlanted {
                 defer { indexed = [] }

@@ -3,6 +3,7 @@
 // Source: Rules.md A1-A3, A10-A12, A14. Nothing is written before the last check.
 
 internal import Etcd
+internal import Raft
 internal import Storage
 
 extension Executor {
@@ -166,12 +167,14 @@ extension Executor {
         guard let row = auth.user(name), !row.hasNoPassword, row.hash == request.hash.array,
             request.digest.count == AuthLimits.digestBytes
         else { throw .refused(.authenticationFailed) }
-        let login = AuthTokenRow(digest: request.digest.array, user: name, index: batch.logIndex)
+        let login = AuthTokenRow(
+            digest: request.digest.array, user: name, index: batch.logIndex.rawValue)
         try storing { () throws(StorageError) in
             try logins.add(login, now: now, countMax: batch.budget.loginsMax)
         }
         var writer = ProtoWriter()
-        writer.authenticateResponse(header(revision: keys.revision), token: "\(batch.logIndex)")
+        writer.authenticateResponse(
+            header(revision: keys.revision), token: "\(batch.logIndex.rawValue)")
         return writer.take()
     }
 

@@ -110,7 +110,7 @@ package final class Executor {
     ///   - sendHeartbeats: already called during initialization, because there may be millions of leases.
     package init(
         connection: Connection, identity: Identity, settings: ExecutorSettings,
-        leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: UInt64 = 0,
+        leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: LogIndex = .zero,
         sendHeartbeats: @escaping () -> Void = {}
     ) throws(StorageError) {
         self.sendHeartbeats = sendHeartbeats
@@ -168,8 +168,8 @@ package final class Executor {
     }
 
     package func beginBatch(
-        now: Tick, term: UInt64, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
-        logIndex: UInt64 = 0, budget: MemoryBudget = MemoryBudget()
+        now: Tick, term: Term, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
+        logIndex: LogIndex = .zero, budget: MemoryBudget = MemoryBudget()
     ) {
         batch = OpenBatch(
             now: now, term: term, logIndex: logIndex, bytesInUse: bytesInUse,
@@ -256,7 +256,7 @@ package final class Executor {
     func header(revision: Int64, respondingAs member: MemberID) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: member.rawValue, revision: revision,
-            raftTerm: batch.term)
+            raftTerm: batch.term.rawValue)
     }
 
     /// The revision that a response inside a transaction shows: one higher once the transaction has changed a key (T2).
@@ -325,7 +325,7 @@ package final class Executor {
 
 extension Lease {
     /// Restores a stored lease on a new leader.
-    fileprivate init(_ row: LeaseRow, now: Tick, grace: UInt64, entry: UInt64) {
+    fileprivate init(_ row: LeaseRow, now: Tick, grace: UInt64, entry: LogIndex) {
         #if SIMULATION
             if ServerBug.leaseEndsWithLeader.isPlanted {
                 self.init(

@@ -1,13 +1,15 @@
 // OpenBatch.swift: the inputs of the executing batch, and the results that are reported when it commits.
 // Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchPipeline.swift).
 
+internal import Raft
+
 /// The batch that is being executed, or was executed last.
 struct OpenBatch {
     /// The time that all requests of the batch use.
     let now: Tick
-    let term: UInt64
+    let term: Term
     /// The log index that the batch will have.
-    let logIndex: UInt64
+    let logIndex: LogIndex
     /// Bytes of the database that hold data, as published.
     let bytesInUse: Int64
     let isDiskFull: Bool
@@ -26,7 +28,7 @@ struct OpenBatch {
     private(set) var grants: [Int64] = []
 
     init(
-        now: Tick, term: UInt64, logIndex: UInt64, bytesInUse: Int64, isDiskFull: Bool,
+        now: Tick, term: Term, logIndex: LogIndex, bytesInUse: Int64, isDiskFull: Bool,
         recordsEvents: Bool, budget: MemoryBudget = MemoryBudget()
     ) {
         (self.budget, eventBytesLeft) = (budget, budget.eventBytes)
@@ -38,7 +40,8 @@ struct OpenBatch {
     /// A placeholder for the time before the first batch.
     static var none: OpenBatch {
         OpenBatch(
-            now: Tick(milliseconds: 0), term: 0, logIndex: 0, bytesInUse: 0, isDiskFull: false,
+            now: Tick(milliseconds: 0), term: .zero, logIndex: .zero, bytesInUse: 0,
+            isDiskFull: false,
             recordsEvents: true)
     }
 

@@ -85,7 +85,7 @@ package struct OpenedStore {
             log, from: pages.committedState.index + 1, through: recovered.lastIndex)
         entries = try rest.map { (entry) throws(StorageError) in try Entry(entry) }
         base = EntryID(
-            term: Term(pages.committedState.term), index: LogIndex(pages.committedState.index))
+            term: Term(pages.committedState.term), index: pages.committedState.logIndex)
         incarnation = try LoopStore(pages: pages) { _ in }.incarnation()
     }
 

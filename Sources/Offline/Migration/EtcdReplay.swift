@@ -5,6 +5,7 @@
 
 internal import Etcd
 internal import Member
+internal import Raft
 internal import Storage
 
 /// The WAL entries that an etcd database has not applied yet.
@@ -123,7 +124,7 @@ package struct EtcdReplay {
         while done < steps.count {
             try builder.begin()
             executor.beginBatch(
-                now: Tick(milliseconds: 0), term: StoreBuilder.term, bytesInUse: 0,
+                now: Tick(milliseconds: 0), term: Term(StoreBuilder.term), bytesInUse: 0,
                 isDiskFull: false, recordsEvents: false)
             var (requests, bytes) = (0, 0)
             while done < steps.count, requests < Self.requestsPerBatch, bytes < Self.bytesPerBatch,

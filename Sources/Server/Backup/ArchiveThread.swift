@@ -229,7 +229,8 @@ final class ArchiveThread: @unchecked Sendable {
     /// Submits a request that makes an idle leader check its clock, which it otherwise does with each batch.
     private func checkClockIfDue() {
         guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
-        let isDue = clockWatch.isCheckDue(clocks.read(), term: inbox.status.term) { [reader] in
+        let (reading, term) = (clocks.read(), inbox.status.term.rawValue)
+        let isDue = clockWatch.isCheckDue(reading, term: term) { [reader] in
             do throws(StorageError) {
                 return try reader.read { (keys, _) throws(StorageError) in
                     try RevisionTimes(connection: keys.connection).span(atOrBefore: .max)?.second

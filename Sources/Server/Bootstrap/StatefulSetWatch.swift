@@ -35,7 +35,7 @@ final class StatefulSetWatch: Sendable {
 
     func start() {
         _ = SystemThread { [self] in
-            var declared: (request: DeclareMembersRequest, term: UInt64)?
+            var declared: (request: DeclareMembersRequest, term: Term)?
             var lastWarning = ""
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
                 guard status.leader == ownID else { continue }

@@ -8,6 +8,7 @@ internal import Formatting
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Services
 internal import Settings
 internal import Storage
@@ -351,8 +352,8 @@ final class Endpoints {
             "file_descriptor_limit":\(UInt64(process.maxFiles)),\
             "memstats":{"Sys":\(UInt64(process.residentBytes))},\
             "raft.status":{"id":"\(String(router.context.identity.memberID, radix: 16))",\
-            "term":\(status.term),"lead":"\(status.leader?.idText ?? "0")",\
-            "commit":\(status.committed),"applied":\(status.applied),"raftState":"\(role)"}}
+            "term":\(status.term.rawValue),"lead":"\(status.leader?.idText ?? "0")",\
+            "commit":\(status.committed.rawValue),"applied":\(status.applied.rawValue),"raftState":"\(role)"}}
 
             """
         return HTTPResponse(

@@ -178,8 +178,8 @@ extension V2Endpoints {
             "leaderInfo":{"leader":"\(leader?.idText ?? "")",\
             "uptime":"\(Self.goText(nanoseconds: now - since))",\
             "startTime":"\(UTCTime(nanoseconds: since))"},\
-            "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied),\
-            "sendAppendRequestCnt":\(leader == id ? router.context.status.applied : 0)}
+            "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied.rawValue),\
+            "sendAppendRequestCnt":\(leader == id ? router.context.status.applied.rawValue : 0)}
             """
         exchange.respond(200, Array(text.utf8))
     }

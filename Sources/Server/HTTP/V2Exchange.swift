@@ -7,6 +7,7 @@ internal import Etcd
 internal import Formatting
 internal import Machine
 internal import Member
+internal import Raft
 internal import Services
 internal import Transport
 
@@ -162,8 +163,8 @@ final class V2Exchange {
     private func headers(at index: Int64) -> [(String, String)] {
         [
             clusterHeader, ("x-etcd-index", String(index)),
-            ("x-raft-index", String(router.context.status.committed)),
-            ("x-raft-term", String(router.context.status.term)),
+            ("x-raft-index", String(router.context.status.committed.rawValue)),
+            ("x-raft-term", String(router.context.status.term.rawValue)),
         ]
     }
 

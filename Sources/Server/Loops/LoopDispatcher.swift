@@ -172,7 +172,7 @@ final class LoopDispatcher: ReplicaOutput {
         peers.respond(content, toJoiner: number)
     }
 
-    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
+    func fetchSnapshot(from member: MemberID, reaching index: LogIndex) {
         peers.fetchSnapshot(from: member, corruption: nil, reaching: index)
     }
 

@@ -22,12 +22,13 @@ extension ServerNode {
         switch event {
         case .readable: logger.debug("the store is readable")
         case .becameLeader(let term):
-            logger.info("became leader", metadata: ["term": "\(term)"])
+            logger.info("became leader", metadata: ["term": "\(term.rawValue)"])
         case .leaderChanged(let term, leader: nil):
-            logger.warning("no leader", metadata: ["term": "\(term)"])
+            logger.warning("no leader", metadata: ["term": "\(term.rawValue)"])
         case .leaderChanged(let term, let leader?):
             logger.info(
-                "following a leader", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
+                "following a leader",
+                metadata: ["term": "\(term.rawValue)", "leader": "\(leader.idText)"])
         case .transferringLeadership(let target, let reason):
             logger.info(
                 "transferring leadership",
@@ -41,7 +42,8 @@ extension ServerNode {
         case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)
         case .logWentBackwards(let member, let acknowledged, let last):
-            logRegression(of: member, from: "\(acknowledged)", to: "\(last)", logger)
+            logRegression(
+                of: member, from: "\(acknowledged.rawValue)", to: "\(last.rawValue)", logger)
         case .requestFailed(.tooLarge(let what)):
             logger.warning(
                 "a request was too large and had no effect", metadata: ["cause": "\(what)"])
@@ -55,7 +57,7 @@ extension ServerNode {
         case .batchExceedsBudget(let index):
             logger.warning(
                 "a batch of the leader exceeds this member's memory limit; catching up by a snapshot if possible",
-                metadata: ["index": "\(index)"])
+                metadata: ["index": "\(index.rawValue)"])
         case .logCorrupt(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",

@@ -3,6 +3,7 @@
 
 internal import Etcd
 internal import Member
+internal import Raft
 internal import Settings
 
 extension ServerNode {
@@ -16,8 +17,8 @@ extension ServerNode {
         metrics.server.hasLeader.bind { status.leader == nil ? 0 : 1 }
         metrics.server.isLearner.bind { status.isLearner ? 1 : 0 }
         metrics.server.isLeader.bind { status.leader == ownID ? 1 : 0 }
-        metrics.server.proposalsCommitted.bind { Double(status.committed) }
-        metrics.server.proposalsApplied.bind { Double(status.applied) }
+        metrics.server.proposalsCommitted.bind { Double(status.committed.rawValue) }
+        metrics.server.proposalsApplied.bind { Double(status.applied.rawValue) }
         metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
         metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
         metrics.server.setQuota(configuration.quotaBackendBytes)

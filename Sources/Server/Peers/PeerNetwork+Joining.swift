@@ -7,6 +7,7 @@ internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -83,7 +84,7 @@ extension PeerNetwork {
             "refused a request to join or resize the cluster",
             ["address": "\(connection.address)", "reason": "\(reason)"], at: MonotonicClock.now)
         let response = ForwardedResponse(
-            sequence: 0, index: 0, content: .failure(RPCStatus(.permissionDenied, reason)))
+            sequence: 0, index: .zero, content: .failure(RPCStatus(.permissionDenied, reason)))
         sendResponse(connection, ForwardedResponseFields(response).encoded())
     }
 
@@ -91,7 +92,7 @@ extension PeerNetwork {
     func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
         guard let index = joiners.firstIndex(where: { $0.number == number }) else { return }
         let fields = ForwardedResponseFields(
-            ForwardedResponse(sequence: 0, index: 0, content: content))
+            ForwardedResponse(sequence: 0, index: .zero, content: content))
         _ = joiners.remove(at: index).connection.send(
             kind: PeerFrame.bootstrapResponse.rawValue, fields.encoded())
     }

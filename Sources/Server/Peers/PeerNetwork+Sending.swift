@@ -79,7 +79,7 @@ extension PeerNetwork {
             .responses(
                 large.map {
                     ForwardedResponse(
-                        sequence: $0.sequence, index: 0,
+                        sequence: $0.sequence, index: .zero,
                         content: .failure(EtcdError.requestTooLarge.status))
                 }))
     }

@@ -275,7 +275,9 @@ final class PeerNetwork: @unchecked Sendable {
     ///
     /// - Parameter corruption: the parts of the local database that must not be trusted.
     @discardableResult
-    func fetchSnapshot(from member: MemberID, corruption: Corruption?, reaching index: UInt64 = 0)
+    func fetchSnapshot(
+        from member: MemberID, corruption: Corruption?, reaching index: LogIndex = .zero
+    )
         -> Bool
     {
         // An unreachable member counts as an attempt, so that the next attempt goes to another member.
@@ -283,7 +285,8 @@ final class PeerNetwork: @unchecked Sendable {
             return true
         }
         return snapshots.fetch(
-            from: row.id, urls: addresses(row), corruption: corruption, reaching: index, over: self)
+            from: row.id, urls: addresses(row), corruption: corruption, reaching: index.rawValue,
+            over: self)
     }
 
     private func report(_ event: PeerEvent) {
@@ -344,7 +347,7 @@ extension PeerNetwork: PeerHandler {
             if connection.channel == .log { inbox.add(.connected(connection.peer)) }
             guard !connection.isDialed else { return }
             if connection.channel == .log, let history = connection.hello?.history {
-                inbox.add(.peerReportedLog(connection.peer, lastIndex: history.lastIndex))
+                inbox.add(.peerReportedLog(connection.peer, lastIndex: LogIndex(history.lastIndex)))
             }
             accepted.append(connection)
             reports.note(connection)

@@ -5,6 +5,7 @@ package import Calls
 package import Etcd
 package import Member
 package import Query
+internal import Raft
 package import Storage
 
 package final class LoopContext {
@@ -47,7 +48,7 @@ package final class LoopContext {
     func header(revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
-            raftTerm: status.term)
+            raftTerm: status.term.rawValue)
     }
 
     /// A response header for the newest revision published on this member.

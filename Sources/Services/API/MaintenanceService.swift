@@ -60,9 +60,9 @@ final class MaintenanceService {
         response.dbSize = context.status.totalBytes
         response.dbSizeInUse = context.status.bytesInUse
         response.leader = context.status.leader?.rawValue ?? 0
-        response.raftIndex = context.status.committed
-        response.raftAppliedIndex = context.status.applied
-        response.raftTerm = context.status.term
+        response.raftIndex = context.status.committed.rawValue
+        response.raftAppliedIndex = context.status.applied.rawValue
+        response.raftTerm = context.status.term.rawValue
         response.isLearner = context.status.isLearner
         response.storageVersion = Product.storageVersion
         response.dbSizeQuota = context.limits.quotaBytes ?? 0

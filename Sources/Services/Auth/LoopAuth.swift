@@ -8,6 +8,7 @@
 
 internal import Etcd
 internal import Member
+internal import Raft
 internal import Storage
 
 /// The auth state of one event loop; confined to that loop.
@@ -144,7 +145,7 @@ final class LoopAuth {
         else { throw CallFailure(.invalidAuthToken) }
         let digest = SHA256.of(Array(parts[0].utf8))
         // Read `applied` before the store; in the other order, a login applied in between would look invalid.
-        let isAhead = index > status.applied
+        let isAhead = LogIndex(index) > status.applied
         let row: AuthTokenRow?
         do throws(StorageError) {
             row = try store.read { (reader, _) throws(StorageError) in

@@ -12,8 +12,8 @@ package final class V2Ticker {
     private let context: LoopContext
     private let reportLeader: (MemberID?) -> Void
     /// The applied index when the store was last read.
-    private var lastReadIndex: UInt64 = 0
-    private var term: UInt64 = 0
+    private var lastReadIndex: LogIndex = .zero
+    private var term: Term = .zero
     private var nextExpiry: Int64?
     /// The last persisted time of the v2 tree, and when this member first saw it.
     private var written: (time: Int64, seen: Tick)?
@@ -22,7 +22,7 @@ package final class V2Ticker {
     /// Followers prompt too, after this extra delay, because the leader may not serve API v2 itself.
     private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
-    /// - Parameter reportLeader: called on each poll with the leader's ID, or 0 if there is no leader.
+    /// - Parameter reportLeader: called on each poll with the leader's ID, or nil if there is no leader.
     package init(router: RequestRouter, reportLeader: @escaping (MemberID?) -> Void) {
         context = router.context
         self.reportLeader = reportLeader

@@ -11,6 +11,7 @@
 package import Calls
 internal import Etcd
 package import Member
+internal import Raft
 internal import Storage
 
 /// The watches of one event loop; confined to that loop.
@@ -416,7 +417,7 @@ package final class WatchHub {
     func header(_ revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
-            raftTerm: status.term)
+            raftTerm: status.term.rawValue)
     }
 }
 

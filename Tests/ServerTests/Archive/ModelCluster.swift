@@ -191,7 +191,7 @@ final class ModelCluster {
         let newest = try world[leader].read { (reader, _) throws(StorageError) in
             try RevisionTimes(connection: reader.connection).span(atOrBefore: .max)?.second ?? 0
         }
-        let (reading, term) = (clocks.read(leader), world[leader].status.term)
+        let (reading, term) = (clocks.read(leader), world[leader].status.term.rawValue)
         if processes[leader].clockWatch.isCheckDue(reading, term: term, newest: { newest }) {
             _ = world.ask(leader, .archive(ArchiveRequest(.checkClock)))
         }

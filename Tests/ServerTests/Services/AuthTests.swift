@@ -3,6 +3,7 @@
 // see (Tests/Conformance/test_auth*.py), random requests (AuthRandomTests), when logins end (LoginClockTests).
 // Source: Rules.md A.
 
+import Raft
 import Storage
 import Testing
 import Transport
@@ -279,7 +280,7 @@ import Transport
         let token = try #require(rig.logIn("root", "r"))
         // A member that is behind, and not alone
         rig.rig.status.readsLocally = false
-        let early = "abcdefghijklmnop.\(rig.rig.status.applied + 1000)"
+        let early = "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)"
         let calls = (0..<2).map { _ in FakeCall() }
         for call in calls {
             call.credentials = Credentials(token: early)

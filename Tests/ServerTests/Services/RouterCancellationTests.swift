@@ -2,6 +2,7 @@
 // Belongs here: bad messages, no leader, full queues. Never here: what a method answers (the services' own tests).
 // Source: Rules.md G9, W13; Architecture.md, "Invariants", 10.
 
+import Raft
 import Storage
 import Testing
 import Transport
@@ -363,7 +364,8 @@ import Transport
         // The login of this token has yet to come here.
         rig.rig.status.readsLocally = false
         let call = FakeCall()
-        call.credentials = Credentials(token: "abcdefghijklmnop.\(rig.rig.status.applied + 1000)")
+        call.credentials = Credentials(
+            token: "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)")
         rig.router.start(call, method)
         for message in messages { rig.router.receive(call, method, message) }
         rig.router.halfClose(call.work)

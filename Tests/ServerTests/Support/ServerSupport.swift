@@ -94,7 +94,7 @@ final class RecordedOutput: ReplicaOutput {
     }
 
     func fetchSnapshot(from member: MemberID) { fetches.append(member.rawValue) }
-    func fetchSnapshot(from member: MemberID, reaching index: UInt64) {
+    func fetchSnapshot(from member: MemberID, reaching index: LogIndex) {
         fetches.append(member.rawValue)
     }
 

@@ -13,7 +13,7 @@ struct LeaderChangeLog {
     private let ownID: MemberID
     /// The last leader that was known, and its term.
     private var leader: MemberID?
-    private var term: UInt64 = 0
+    private var term: Term = .zero
     private var lastHeard: UInt64 = 0
     private var closed: UInt64?
     private var lost: UInt64?
@@ -28,7 +28,7 @@ struct LeaderChangeLog {
     mutating func received(_ message: Message, now: UInt64) {
         switch message.body {
         case .heartbeat, .append, .committed:
-            if message.from == leader, message.term.rawValue == term {
+            if message.from == leader, message.term == term {
                 (lastHeard, closed) = (now, nil)
             }
         case .timeoutNow, .voteRequest(_, isTransfer: true):
@@ -58,11 +58,11 @@ struct LeaderChangeLog {
         }
     }
 
-    private mutating func follow(_ next: MemberID, in nextTerm: UInt64, now: UInt64, time: Int64) {
+    private mutating func follow(_ next: MemberID, in nextTerm: Term, now: UInt64, time: Int64) {
         if let leader, nextTerm > term {
             let (cause, began) = cause(now: now)
             var change = LeaderChange.empty
-            (change.time, change.term, change.cause) = (time, nextTerm, cause.rawValue)
+            (change.time, change.term, change.cause) = (time, nextTerm.rawValue, cause.rawValue)
             (change.former, change.leader) = (leader.rawValue, next.rawValue)
             change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
             change.outageMilliseconds = Int64(now - min(began, now))

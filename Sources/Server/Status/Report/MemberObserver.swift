@@ -86,7 +86,7 @@ final class MemberObserver: Sendable {
         let sample = LoadHistory.Sample(
             milliseconds: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
             fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.totalBytes,
-            committed: status.committed,
+            committed: status.committed.rawValue,
             refusedConnections: metrics.network.connectionsRefused.value)
         state.withLock { $0.history.add(sample) }
         refresh()
@@ -144,11 +144,11 @@ final class MemberObserver: Sendable {
 
     private func addStatus(to report: inout MemberReport) {
         report.incarnationDigest = status.incarnation == 0 ? 0 : digest(of: "")
-        (report.term, report.leader) = (status.term, status.leader?.rawValue ?? 0)
+        (report.term, report.leader) = (status.term.rawValue, status.leader?.rawValue ?? 0)
         (report.lastTerm, report.lastIndex) = (
             status.last.term.rawValue, status.last.index.rawValue
         )
-        (report.committed, report.applied) = (status.committed, status.applied)
+        (report.committed, report.applied) = (status.committed.rawValue, status.applied.rawValue)
         report.revision = status.revision
         report.compactedRevision = max(0, status.compactedRevision)
         report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)

@@ -323,7 +323,7 @@ import Transport
             for request in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
                 follower.replica.receivedResponse(
                     ForwardedResponse(
-                        sequence: request.sequence, index: follower.status.applied + 9,
+                        sequence: request.sequence, index: follower.status.applied.advanced(by: 9),
                         content: .message(responses.next() ?? [])))
             }
         }

@@ -9,12 +9,12 @@ import Testing
 @testable import Member
 
 @Suite struct BatchPipelineTests {
-    private static func batch(_ index: UInt64, term: UInt64 = 1, responses: Int = 1)
+    private static func batch(_ index: LogIndex, term: Term = 1, responses: Int = 1)
         -> ProposedBatch
     {
         ProposedBatch(
             index: index, term: term, byteCount: 10,
-            responses: (0..<responses).map { _ in response(index) }, events: [],
+            responses: (0..<responses).map { _ in response(index.rawValue) }, events: [],
             header: StateHeader(revision: 1, compactedRevision: -1), changesMembers: false)
     }
 
@@ -30,7 +30,7 @@ import Testing
     @Test("answers: they leave with the commit of their batch, the oldest first")
     func order() {
         var batches = BatchPipeline()
-        for index in [3, 4, 6] as [UInt64] { batches.add(Self.batch(index)) }
+        for index in [3, 4, 6] as [LogIndex] { batches.add(Self.batch(index)) }
         #expect(batches.takeCommitted(through: 2)?.index == nil)
         #expect(batches.takeCommitted(through: 5)?.index == 3)
         #expect(batches.takeCommitted(through: 5)?.index == 4)
@@ -60,13 +60,13 @@ import Testing
         for index in 1...2 as ClosedRange<UInt64> {
             #expect(batches.hasWindow(isSoleVoter: true, now: begun))
             #expect(batches.hasWindow(isSoleVoter: false, now: begun))
-            batches.add(Self.batch(index))
+            batches.add(Self.batch(LogIndex(index)))
         }
         let later = Tick(milliseconds: 120)
         #expect(!batches.hasWindow(isSoleVoter: true, now: later))
         #expect(!batches.hasWindow(isSoleVoter: false, now: Tick(milliseconds: 119)))
         #expect(batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == later)
-        for index in 3...16 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
+        for index in 3...16 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }
         #expect(!batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == nil)
     }
 
@@ -82,15 +82,14 @@ import Testing
     @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
     func orphans() {
         var batches = BatchPipeline()
-        for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
+        for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }
         batches.orphan()
         #expect(batches.isEmpty && batches.takeCommitted(through: 9)?.index == nil)
         // A later leadership of the same member has used an index again
         batches.add(Self.batch(5, term: 3))
         batches.orphan()
-        func decided(term: UInt64, index: UInt64) -> [UInt64] {
-            batches.takeOrphans(decidedBy: EntryID(term: Term(term), index: LogIndex(index))).map(
-                \.index)
+        func decided(term: Term, index: LogIndex) -> [LogIndex] {
+            batches.takeOrphans(decidedBy: EntryID(term: term, index: index)).map(\.index)
         }
         #expect(decided(term: 1, index: 2).isEmpty)
         #expect(decided(term: 1, index: 3) == [3])

@@ -73,7 +73,7 @@ import Testing
     @Test("standstill: it lasts from when the member was last somewhere else")
     func stallDetector() {
         var stallDetector = StallDetector()
-        func lasts(at time: UInt64, applied: UInt64, isStalled: Bool = true) -> Bool {
+        func lasts(at time: UInt64, applied: LogIndex, isStalled: Bool = true) -> Bool {
             stallDetector.hasTimedOut(
                 isStalled: isStalled, applied: applied, now: Tick(milliseconds: time),
                 timeout: 100)
