@@ -132,7 +132,8 @@ let package = Package(
             name: "Query", dependencies: ["Storage", "Etcd", "CSQLite"], path: "Sources/Query",
             swiftSettings: strict),
         .target(
-            name: "Services", dependencies: ["Member", "Storage", "Calls", "Etcd", "Query"],
+            name: "Services",
+            dependencies: ["Member", "Raft", "Storage", "Calls", "Etcd", "Query"],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",
@@ -143,8 +144,8 @@ let package = Package(
         .target(
             name: "Offline",
             dependencies: [
-                "Settings", "Member", "Machine", "Storage", "Etcd", "Bolt", "CChecksum", "CZlib",
-                "CLZ4", "CSQLite", "Formatting",
+                "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt", "CChecksum",
+                "CZlib", "CLZ4", "CSQLite", "Formatting",
             ],
             path: "Sources/Offline", swiftSettings: strict),
         // The members' health reports, and the findings that `martlet status` and the status page derive from them.

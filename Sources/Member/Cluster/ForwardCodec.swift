@@ -11,7 +11,7 @@
 
 internal import Calls
 package import Etcd
-internal import Raft
+package import Raft
 
 package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable {
     package var elements: [Element]
@@ -141,8 +141,8 @@ extension ForwardedRequestFields {
     /// Returns nil for kinds of request that are never forwarded.
     package init?(_ request: ForwardedRequest) {
         sequence = request.sequence
-        term = request.sent.term
-        round = request.sent.round
+        term = request.sent.term.rawValue
+        round = request.sent.round.rawValue
         isLightlyLoaded = request.isLightlyLoaded
         isFence = request.isFence
         isRetry = request.isRetry
@@ -213,11 +213,11 @@ extension ForwardedRequestFields {
     }
 
     /// Decodes the request, with the forwarding member as its origin.
-    func request(from member: UInt64) throws(WireError) -> ReplicaRequest {
+    func request(from member: MemberID) throws(WireError) -> ReplicaRequest {
         var request = ReplicaRequest(
             origin: .member(member, sequence: sequence), body: try body(), byteCount: message.count,
             principal: principal)
-        request.sent = SenderState(term: term, round: round)
+        request.sent = SenderState(term: Term(term), round: ReadRound(round))
         request.isLightlyLoaded = isLightlyLoaded
         request.isFence = isFence
         request.isRetry = isRetry
@@ -331,9 +331,9 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
 extension ForwardedResponseFields {
     package init(_ response: ForwardedResponse) {
         sequence = response.sequence
-        index = response.index
-        term = response.sent.term
-        round = response.sent.round
+        index = response.index.rawValue
+        term = response.sent.term.rawValue
+        round = response.sent.round.rawValue
         switch response.content {
         case .message(let bytes): message = Bytes(bytes)
         case .notTaken: outcome = 1
@@ -356,8 +356,8 @@ extension ForwardedResponseFields {
             content = .failure(RPCStatus(code, text))
         }
         return ForwardedResponse(
-            sequence: sequence, index: index, content: content,
-            sent: SenderState(term: term, round: round))
+            sequence: sequence, index: LogIndex(index), content: content,
+            sent: SenderState(term: Term(term), round: ReadRound(round)))
     }
 }
 
@@ -366,7 +366,7 @@ extension ReplicaRequest {
     ///
     /// - Parameter add: enqueues the requests, and leaves the rejected ones in the array.
     package static func take(
-        forwarded bytes: [UInt8], from member: UInt64, _ add: (inout [ReplicaRequest]) -> Void
+        forwarded bytes: [UInt8], from member: MemberID, _ add: (inout [ReplicaRequest]) -> Void
     ) throws(WireError) -> [ForwardedResponse] {
         let list = try WireList<ForwardedRequestFields>(decoding: bytes)
         var requests: [ReplicaRequest] = []
@@ -376,7 +376,8 @@ extension ReplicaRequest {
         return requests.compactMap { request in
             guard case .member(_, let sequence) = request.origin else { return nil }
             return ForwardedResponse(
-                sequence: sequence, index: 0, content: .failure(EtcdError.tooManyRequests.status))
+                sequence: sequence, index: .zero,
+                content: .failure(EtcdError.tooManyRequests.status))
         }
     }
 }

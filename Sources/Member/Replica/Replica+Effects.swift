@@ -24,7 +24,7 @@ extension Replica {
         if !effects.sendAfterSave.isEmpty {
             saves.hold(effects.sendAfterSave, until: effects.saveNumber)
         }
-        status.term = node.term.rawValue
+        status.term = node.term
         status.note(last: node.last)
         if let leadership = effects.leadership { try handleLeadershipChange(leadership) }
         if let membership = effects.membership { noteMembership(membership) }
@@ -33,10 +33,10 @@ extension Replica {
         for request in effects.needEntries { try load(request) }
         if let offer = effects.snapshotOffered {
             noteSnapshotOffer(reaching: offer.reaching)
-            output.fetchSnapshot(from: offer.from.rawValue)
+            output.fetchSnapshot(from: offer.from)
         }
         if let outcome = effects.transfer { noteTransfer(outcome) }
-        for member in effects.unresponsive { output.disconnect(member.rawValue) }
+        for member in effects.unresponsive { output.disconnect(member) }
     }
 
     private func save(_ effects: Effects) throws(StorageError) {
@@ -126,13 +126,13 @@ extension Replica {
         redirectToNewLeader()
         switch change {
         case .becameLeader(let term):
-            status.leader = settings.identity.memberID
+            status.leader = node.id
             role = .leader(Leadership(termStart: node.last.index, since: now))
             // Send now, so that the followers and the local log writer persist the term's first entry while this member
             // opens the tip.
             sendHeartbeats()
             if try applyLogToTip(), try openTipUnlessCorrupt() { acceptBacklog() }
-            output.report(.becameLeader(term: term.rawValue))
+            output.report(.becameLeader(term: term))
         case .steppedDown(let term, let leader):
             stepDown()
             note(leader, in: term)
@@ -143,11 +143,11 @@ extension Replica {
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
-        if leader == nil, status.leader != 0 { status.leaderLost = now }
-        status.leader = leader?.rawValue ?? 0
+        if leader == nil, status.leader != nil { status.leaderLost = now }
+        status.leader = leader
         status.readsLocally = false
         forwards.resume()
-        output.report(.leaderChanged(term: term.rawValue, leader: status.leader))
+        output.report(.leaderChanged(term: term, leader: status.leader))
     }
 
     /// Immediately sends heartbeats, along with the messages already queued for peers.
@@ -168,7 +168,7 @@ extension Replica {
     ///
     /// - Returns: false if the database is corrupt, in which case this member will soon give up leadership.
     private func applyLogToTip() throws(StorageError) -> Bool {
-        let first = LogIndex(pages.tipState.index + 1)
+        let first = pages.tipState.logIndex.next
         guard first <= node.last.index else { return true }
         var parts = BatchParts()
         for entry in node.entries(in: first..<node.last.index.next) {

@@ -12,7 +12,7 @@
 
 internal import Calls
 internal import Etcd
-internal import Raft
+package import Raft
 internal import Storage
 
 extension Replica {
@@ -22,11 +22,11 @@ extension Replica {
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
-        forwards.setTarget(to: leader.rawValue, windowBytes: capacity.budget.forwardWindowBytes)
-        let heard = SenderState(term: node.term.rawValue, round: node.heardRound.rawValue)
+        forwards.setTarget(to: leader, windowBytes: capacity.budget.forwardWindowBytes)
+        let heard = SenderState(term: node.term, round: node.heardRound)
         let (frame, expired) = forwards.takeFrame(from: &backlog, heard: heard, now: now)
         expired.forEach(drop)
-        if !frame.isEmpty { output.forward(frame, to: leader.rawValue) }
+        if !frame.isEmpty { output.forward(frame, to: leader) }
     }
 
     private func dropExpired() {
@@ -50,7 +50,7 @@ extension Replica {
     }
 
     /// Handles a broken forwarding connection; only the log can now reveal the outcome of the requests sent on it.
-    package func forwardLost(to member: UInt64) {
+    package func forwardLost(to member: MemberID) {
         #if SIMULATION
             if ServerBug.forwardedTwice.isPlanted {
                 return backlog.append(contentsOf: forwards.takeAll(sentTo: member))
@@ -67,12 +67,12 @@ extension Replica {
         guard let leader = node.leader else { return }
         #if SIMULATION
             if ServerBug.resentAtElection.isPlanted {
-                backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term.rawValue))
+                backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term))
             }
         #endif
-        forwards.takeLeaseQueries(exceptTo: leader.rawValue).forEach(requeue)
+        forwards.takeLeaseQueries(exceptTo: leader).forEach(requeue)
         forwards.leaderChanged(
-            to: leader.rawValue, until: now.advanced(milliseconds: formerLeaderMilliseconds))
+            to: leader, until: now.advanced(milliseconds: formerLeaderMilliseconds))
     }
 
     /// How long a response may still come after a leader change, and how long a fence may take.
@@ -88,18 +88,16 @@ extension Replica {
     /// Handles a newly established forwarding connection to a member.
     ///
     /// - Parameter checksTerm: whether that member's release refuses requests that were sent in another term.
-    package func forwardReady(to member: UInt64, checksTerm: Bool) {
+    package func forwardReady(to member: MemberID, checksTerm: Bool) {
         forwards.connected(to: member, checksTerm: checksTerm)
     }
 
     /// Handles the leader's response to a forwarded request.
     package func receivedResponse(_ response: ForwardedResponse) {
         // Process the read round even if a receipt has already completed the request.
-        if response.sent.round > 0 {
+        if response.sent.round != .zero {
             guarded { () throws(StorageError) in
-                try perform(
-                    node.step(
-                        .heard(ReadRound(response.sent.round), in: Term(response.sent.term))))
+                try perform(node.step(.heard(response.sent.round, in: response.sent.term)))
             }
         }
         let step = forwards.receive(
@@ -131,7 +129,7 @@ extension Replica {
     private func requeueAfterRefusal(_ request: ReplicaRequest) {
         requeue(request)
         // Back off only if the refusal is from the current term; a former leader's says nothing about the current one.
-        guard request.sent.term == node.term.rawValue else { return }
+        guard request.sent.term == node.term else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
     }
 
@@ -145,27 +143,26 @@ extension Replica {
     // MARK: the leader's side
 
     /// Treats the term and round in a forwarded request as a heartbeat response from its sender.
-    func acknowledged(by member: UInt64, _ sent: SenderState) {
-        guard sent.term == node.term.rawValue else { return }
+    func acknowledged(by member: MemberID, _ sent: SenderState) {
+        guard sent.term == node.term else { return }
         reads.notePeerRequest(now: now)
-        guard sent.round > 0 else { return }
+        guard sent.round != .zero else { return }
         received(
             Message(
-                from: MemberID(member), to: node.id, term: Term(sent.term),
-                body: .heartbeatAnswer(round: ReadRound(sent.round))))
+                from: member, to: node.id, term: sent.term,
+                body: .heartbeatAnswer(round: sent.round)))
     }
 
     /// The term and read round to attach to responses to forwarded requests.
     var senderState: SenderState {
         let round = node.quietRound
-        return round == .zero
-            ? SenderState() : SenderState(term: node.term.rawValue, round: round.rawValue)
+        return round == .zero ? SenderState() : SenderState(term: node.term, round: round)
     }
 
     /// Whether a forwarded request proves that this member is still the leader.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
-        return node.isConfirmed(by: MemberID(member), sentIn: Term(request.sent.term))
+        return node.isConfirmed(by: member, sentIn: request.sent.term)
     }
 
     /// Returns a forwarded request to its sender unexecuted, so that the sender can retry it.

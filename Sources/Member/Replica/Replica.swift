@@ -30,19 +30,19 @@ package protocol ReplicaOutput: AnyObject {
     /// The processor time of the replica's thread.
     var processorMilliseconds: UInt64 { get }
     /// Forwards requests to the leader in order; requests that cannot be sent are reported by `forwardRefused`.
-    func forward(_ requests: [ForwardedRequest], to member: UInt64)
+    func forward(_ requests: [ForwardedRequest], to member: MemberID)
     /// Responds to a request that another member forwarded.
-    func respond(_ respond: ForwardedResponse, to member: UInt64)
+    func respond(_ respond: ForwardedResponse, to member: MemberID)
     /// Closes the connections to a member after flushing them, so that it notices even in an asymmetric partition.
-    func disconnect(_ member: UInt64)
+    func disconnect(_ member: MemberID)
     /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
     /// Starts fetching corrupt pages from a member; returns false if a repair is running or was attempted recently.
-    func repair(_ corruption: Corruption, from member: UInt64) -> Bool
+    func repair(_ corruption: Corruption, from member: MemberID) -> Bool
     /// Starts fetching a snapshot from a member, unless a fetch is already running.
-    func fetchSnapshot(from member: UInt64)
+    func fetchSnapshot(from member: MemberID)
     /// Fetches a member's snapshot only if it includes entry `index`; otherwise `snapshotUseless` is reported.
-    func fetchSnapshot(from member: UInt64, reaching index: UInt64)
+    func fetchSnapshot(from member: MemberID, reaching index: LogIndex)
     /// Reports an event to the operator.
     func report(_ event: ReplicaEvent)
     /// Records an activity for metrics.
@@ -204,7 +204,7 @@ package final class Replica {
             && requests.count <= ReplicaLimits.queuedRequestsMax
             && requests.allSatisfy { $0.body.kind.isLogged }
         if isQueuedWhole {
-            for request in requests where request.sent.round > 0 {
+            for request in requests where request.sent.round != .zero {
                 if case .member(let member, _) = request.origin {
                     acknowledged(by: member, request.sent)
                 }
@@ -223,7 +223,7 @@ package final class Replica {
         else { return }
         if let stamp {
             diskSpace.note(message.from, isFull: stamp.isDiskFull)
-            publishedMembers.note(stamp.acceptedFormat, of: message.from.rawValue)
+            publishedMembers.note(stamp.acceptedFormat, of: message.from)
             keep(stamp.receipts)
             if stamp.capacity != MemberCapacity() {
                 capacity.note(stamp.capacity, of: message.from, among: node.membership.members)
@@ -324,7 +324,7 @@ package final class Replica {
     /// Handles a request that needs no log entry, and queues any other request.
     func accept(_ request: ReplicaRequest) {
         guard failure == nil else { return reject(request.origin) }
-        if case .member(let member, _) = request.origin, request.sent.term > 0 {
+        if case .member(let member, _) = request.origin, request.sent.term != .zero {
             acknowledged(by: member, request.sent)
         }
         switch request.body {
@@ -368,7 +368,7 @@ package final class Replica {
     }
 
     /// - Parameter index: the last entry that the response depends on, which is already published.
-    func post(_ response: ProposedBatch.Response, dependingOn index: UInt64) {
+    func post(_ response: ProposedBatch.Response, dependingOn index: LogIndex) {
         switch response.content {
         case .outcome(let outcome): deliver(outcome, to: response.origin, dependingOn: index)
         case .renewed(let lease):
@@ -380,8 +380,9 @@ package final class Replica {
     /// Sends a request's outcome to its origin; every response leaves the replica through this function.
     ///
     /// - Parameter index: the last entry that the outcome depends on; 0 for none.
-    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0)
-    {
+    func deliver(
+        _ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: LogIndex = .zero
+    ) {
         checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):
@@ -417,7 +418,7 @@ package final class Replica {
     private func stop(_ error: StorageError) {
         guard failure == nil else { return }
         failure = error
-        status.noteFailure(of: settings.identity.memberID, now: now)
+        status.noteFailure(of: node.id, now: now)
         output.report(.stopped(error))
         for response in pipeline.takeResponses() {
             // The outcome is unknown: only this member stops, and the other members may still commit the batch.

@@ -51,22 +51,26 @@ package final class SharedStatus: Sendable {
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
 
-    package var term: UInt64 {
-        get { atomicTerm.load(ordering: .relaxed) }
-        set { atomicTerm.store(newValue, ordering: .relaxed) }
+    package var term: Term {
+        get { Term(atomicTerm.load(ordering: .relaxed)) }
+        set { atomicTerm.store(newValue.rawValue, ordering: .relaxed) }
     }
 
-    /// The leader's member id; 0 if none is known.
-    package var leader: UInt64 {
-        get { atomicLeader.load(ordering: .acquiring) }
+    /// The leader's member id; nil if none is known.
+    package var leader: MemberID? {
+        get {
+            let id = atomicLeader.load(ordering: .acquiring)
+            return id == 0 ? nil : MemberID(id)
+        }
         set {
             // Count first, so that a reader that later sees no leader also sees that there was one.
-            if newValue != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
-            atomicLeader.store(newValue, ordering: .releasing)
+            let id = newValue?.rawValue ?? 0
+            if id != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
+            atomicLeader.store(id, ordering: .releasing)
         }
     }
 
-    /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes 0.
+    /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes nil.
     package var leaderLost: Tick {
         get { Tick(milliseconds: atomicLeaderLost.load(ordering: .relaxed)) }
         set { atomicLeaderLost.store(newValue.milliseconds, ordering: .relaxed) }
@@ -75,7 +79,7 @@ package final class SharedStatus: Sendable {
     /// A number that identifies the current period without a leader; nil while there is a leader.
     package var leaderlessPeriod: Int? {
         let leaderCount = atomicLeaderCount.load(ordering: .acquiring)
-        return leader == 0 ? leaderCount : nil
+        return leader == nil ? leaderCount : nil
     }
 
     /// Whether no leader was known since the process began.
@@ -127,19 +131,19 @@ package final class SharedStatus: Sendable {
     }
 
     /// The last index known to be committed.
-    package var committed: UInt64 {
-        get { atomicCommitted.load(ordering: .relaxed) }
-        set { atomicCommitted.store(newValue, ordering: .relaxed) }
+    package var committed: LogIndex {
+        get { LogIndex(atomicCommitted.load(ordering: .relaxed)) }
+        set { atomicCommitted.store(newValue.rawValue, ordering: .relaxed) }
     }
 
     /// The last index whose pages are published.
-    package var applied: UInt64 {
-        get { atomicApplied.load(ordering: .acquiring) }
-        set { atomicApplied.store(newValue, ordering: .releasing) }
+    package var applied: LogIndex {
+        get { LogIndex(atomicApplied.load(ordering: .acquiring)) }
+        set { atomicApplied.store(newValue.rawValue, ordering: .releasing) }
     }
 
     /// The term of the last applied entry; once it is the leader's own term, all earlier commits are applied.
-    package var appliedTerm: UInt64 { atomicAppliedTerm.load(ordering: .relaxed) }
+    package var appliedTerm: Term { Term(atomicAppliedTerm.load(ordering: .relaxed)) }
 
     /// Whether the published state is linearizable without a read index, because this leader is the sole voter (G7).
     ///
@@ -194,11 +198,11 @@ package final class SharedStatus: Sendable {
     package var hasFailed: Bool { atomicStoreFailed.load(ordering: .acquiring) }
 
     /// Records that this member's store has failed, which also ends its leadership.
-    func noteFailure(of member: UInt64, now: Tick) {
+    func noteFailure(of member: MemberID, now: Tick) {
         readsLocally = false
         if leader == member {
             leaderLost = now
-            leader = 0
+            leader = nil
         }
         atomicStoreFailed.store(true, ordering: .releasing)
     }
@@ -379,6 +383,6 @@ package final class SharedStatus: Sendable {
         atomicAuthMark.store(AuthMark(header: state.header).rawValue, ordering: .releasing)
         atomicFormat.store(state.header.format.version, ordering: .relaxed)
         atomicAppliedTerm.store(state.term, ordering: .relaxed)
-        applied = state.index
+        applied = state.logIndex
     }
 }

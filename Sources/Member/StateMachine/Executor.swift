@@ -3,7 +3,7 @@
 // Source: Architecture.md, "The write path", 4; Rules.md G2-G4.
 
 internal import Etcd
-internal import Raft
+package import Raft
 package import Storage
 
 /// The cluster and member ids that appear in every response header.
@@ -100,7 +100,7 @@ package final class Executor {
     /// Whether the last request changed keys.
     package private(set) var hasChangedKeys = false
     /// The member that received the current request, whose id goes into the response header (G4).
-    private var respondingMember: UInt64
+    private var respondingMember: MemberID
 
     /// Reads the tables of the tip.
     ///
@@ -110,13 +110,13 @@ package final class Executor {
     ///   - sendHeartbeats: already called during initialization, because there may be millions of leases.
     package init(
         connection: Connection, identity: Identity, settings: ExecutorSettings,
-        leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: UInt64 = 0,
+        leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: LogIndex = .zero,
         sendHeartbeats: @escaping () -> Void = {}
     ) throws(StorageError) {
         self.sendHeartbeats = sendHeartbeats
         work = BatchWork(pageLoads: connection.pageLoads)
         self.identity = identity
-        respondingMember = identity.memberID
+        respondingMember = identity.member
         self.settings = settings
         limits = RequestLimits(MemoryBudget(), changesMax: settings.changesPerRequestMax)
         self.leaseIDs = leaseIDs
@@ -168,8 +168,8 @@ package final class Executor {
     }
 
     package func beginBatch(
-        now: Tick, term: UInt64, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
-        logIndex: UInt64 = 0, budget: MemoryBudget = MemoryBudget()
+        now: Tick, term: Term, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
+        logIndex: LogIndex = .zero, budget: MemoryBudget = MemoryBudget()
     ) {
         batch = OpenBatch(
             now: now, term: term, logIndex: logIndex, bytesInUse: bytesInUse,
@@ -253,10 +253,10 @@ package final class Executor {
         header(revision: revision, respondingAs: respondingMember)
     }
 
-    func header(revision: Int64, respondingAs member: UInt64) -> ResponseHeader {
+    func header(revision: Int64, respondingAs member: MemberID) -> ResponseHeader {
         ResponseHeader(
-            clusterID: identity.clusterID, memberID: member, revision: revision,
-            raftTerm: batch.term)
+            clusterID: identity.clusterID, memberID: member.rawValue, revision: revision,
+            raftTerm: batch.term.rawValue)
     }
 
     /// The revision that a response inside a transaction shows: one higher once the transaction has changed a key (T2).
@@ -270,9 +270,9 @@ package final class Executor {
     ///   - isRetry: whether a leader failed while it had this request.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
-        respondingAs member: UInt64? = nil, isRetry: Bool = false
+        respondingAs member: MemberID? = nil, isRetry: Bool = false
     ) throws(RequestFailure) -> [UInt8] {
-        respondingMember = member ?? identity.memberID
+        respondingMember = member ?? identity.member
         deletionCount = 0
         allowance.begin(milliseconds: (isRetry ? limits.forRetry : limits).processorMilliseconds)
         defer {
@@ -325,7 +325,7 @@ package final class Executor {
 
 extension Lease {
     /// Restores a stored lease on a new leader.
-    fileprivate init(_ row: LeaseRow, now: Tick, grace: UInt64, entry: UInt64) {
+    fileprivate init(_ row: LeaseRow, now: Tick, grace: UInt64, entry: LogIndex) {
         #if SIMULATION
             if ServerBug.leaseEndsWithLeader.isPlanted {
                 self.init(

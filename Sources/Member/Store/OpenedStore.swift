@@ -85,7 +85,7 @@ package struct OpenedStore {
             log, from: pages.committedState.index + 1, through: recovered.lastIndex)
         entries = try rest.map { (entry) throws(StorageError) in try Entry(entry) }
         base = EntryID(
-            term: Term(pages.committedState.term), index: LogIndex(pages.committedState.index))
+            term: Term(pages.committedState.term), index: pages.committedState.logIndex)
         incarnation = try LoopStore(pages: pages) { _ in }.incarnation()
     }
 
@@ -181,7 +181,7 @@ package struct OpenedStore {
         try checkCluster(settings.identity)
         // Otherwise the first checkpoint would fail on the unreadable slot, minutes after each start.
         try pages.rewriteUnreadableSlot()
-        let own = MemberID(settings.identity.memberID)
+        let own = settings.identity.member
         var restored = Restored(membership: try membership(settings.initialMembers))
         let vote = recovered.hardState.vote
         restored.hardState = HardState(

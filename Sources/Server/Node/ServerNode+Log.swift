@@ -5,6 +5,7 @@ internal import Calls
 internal import Etcd
 internal import Logging
 internal import Member
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -21,12 +22,13 @@ extension ServerNode {
         switch event {
         case .readable: logger.debug("the store is readable")
         case .becameLeader(let term):
-            logger.info("became leader", metadata: ["term": "\(term)"])
-        case .leaderChanged(let term, leader: 0):
-            logger.warning("no leader", metadata: ["term": "\(term)"])
-        case .leaderChanged(let term, let leader):
+            logger.info("became leader", metadata: ["term": "\(term.rawValue)"])
+        case .leaderChanged(let term, leader: nil):
+            logger.warning("no leader", metadata: ["term": "\(term.rawValue)"])
+        case .leaderChanged(let term, let leader?):
             logger.info(
-                "following a leader", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
+                "following a leader",
+                metadata: ["term": "\(term.rawValue)", "leader": "\(leader.idText)"])
         case .transferringLeadership(let target, let reason):
             logger.info(
                 "transferring leadership",
@@ -40,7 +42,8 @@ extension ServerNode {
         case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)
         case .logWentBackwards(let member, let acknowledged, let last):
-            logRegression(of: member, from: "\(acknowledged)", to: "\(last)", logger)
+            logRegression(
+                of: member, from: "\(acknowledged.rawValue)", to: "\(last.rawValue)", logger)
         case .requestFailed(.tooLarge(let what)):
             logger.warning(
                 "a request was too large and had no effect", metadata: ["cause": "\(what)"])
@@ -54,7 +57,7 @@ extension ServerNode {
         case .batchExceedsBudget(let index):
             logger.warning(
                 "a batch of the leader exceeds this member's memory limit; catching up by a snapshot if possible",
-                metadata: ["index": "\(index)"])
+                metadata: ["index": "\(index.rawValue)"])
         case .logCorrupt(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",
@@ -81,7 +84,7 @@ extension ServerNode {
         }
     }
 
-    private static func log(otherIncarnationOf member: UInt64, _ logger: Logger) {
+    private static func log(otherIncarnationOf member: MemberID, _ logger: Logger) {
         logger.error(
             """
             a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
@@ -91,7 +94,7 @@ extension ServerNode {
     }
 
     private static func logRegression(
-        of member: UInt64, from acknowledged: String, to last: String, _ logger: Logger
+        of member: MemberID, from acknowledged: String, to last: String, _ logger: Logger
     ) {
         logger.error(
             """

@@ -86,7 +86,7 @@ final class MemberObserver: Sendable {
         let sample = LoadHistory.Sample(
             milliseconds: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
             fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.totalBytes,
-            committed: status.committed,
+            committed: status.committed.rawValue,
             refusedConnections: metrics.network.connectionsRefused.value)
         state.withLock { $0.history.add(sample) }
         refresh()
@@ -144,11 +144,11 @@ final class MemberObserver: Sendable {
 
     private func addStatus(to report: inout MemberReport) {
         report.incarnationDigest = status.incarnation == 0 ? 0 : digest(of: "")
-        (report.term, report.leader) = (status.term, status.leader)
+        (report.term, report.leader) = (status.term.rawValue, status.leader?.rawValue ?? 0)
         (report.lastTerm, report.lastIndex) = (
             status.last.term.rawValue, status.last.index.rawValue
         )
-        (report.committed, report.applied) = (status.committed, status.applied)
+        (report.committed, report.applied) = (status.committed.rawValue, status.applied.rawValue)
         report.revision = status.revision
         report.compactedRevision = max(0, status.compactedRevision)
         report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)
@@ -228,14 +228,14 @@ final class MemberObserver: Sendable {
     /// The archive progress to send to peers each second; nil unless this member is the leader or the archive's writer.
     var archiveReport: MemberReport? {
         let progress = metrics.archive.progress ?? .empty
-        guard status.leader == identity.memberID || progress.writer == identity.memberID else {
+        guard status.leader == identity.member || progress.writer == identity.memberID else {
             return nil
         }
         return MemberReport(id: identity.memberID, archive: progress)
     }
 
     /// Records the archive progress that a peer reported.
-    func note(_ progress: ArchiveProgress, of member: UInt64) {
+    func note(_ progress: ArchiveProgress, of member: MemberID) {
         metrics.archive.monitor.withLock {
             $0.receive(progress, from: member, now: MonotonicClock.now)
         }
