@@ -1,6 +1,7 @@
-// ArchiveChain+Times.swift: maps a wall-clock time to a revision within one chain.
+// ArchiveChain+Times.swift: maps a wall-clock time to a revision within one chain (an unbroken archived Raft log).
 // Belongs here: the search. Never here: choosing among chains (Offline/Archive), recording times (Storage/History).
-// A label is the wall-clock second that a leader recorded for a revision. Times in file names are only search hints.
+// A label is the wall-clock second that a leader recorded for a revision. Each segment (log file) lists spans, which
+// are runs of revisions with the same label. The times in file names only tell a search where to start.
 
 package import Storage
 
@@ -11,10 +12,10 @@ extension ArchiveChain {
         package let isAfterEnd: Bool
     }
 
-    /// The maximum number of files that a search reads in each direction; past it, the result is a wider range.
+    /// The most segments that a search reads in each direction before it settles for a wider range of revisions.
     private static let readsMax = 64
 
-    /// The recorded clock jumps; if there are none, as with an older release, jumps inferred from segment names.
+    /// The recorded clock jumps or, if there are none (older releases record none), those that file names reveal.
     package var clockJumps: [ClockJump] {
         guard jumps.isEmpty else {
             let retracted = jumps.filter(\.isRetracted)
@@ -28,7 +29,7 @@ extension ArchiveChain {
         }
     }
 
-    /// Finds the revision at the start of a second; nil if the chain starts later.
+    /// Finds which revision was current at the start of `second`; nil if the chain starts after that time.
     ///
     /// - Parameter jumps: the clock jumps of this chain and of later chains.
     package func lookUp(
@@ -63,7 +64,8 @@ extension ArchiveChain {
         return low...high
     }
 
-    /// Returns the last revision labeled before `second`, and the one before the first labeled `second` or later.
+    /// Returns the last revision labeled before `second` (`earliest`), and the revision just before the first that is
+    /// labeled `second` or later (`latest`, nil if there is none).
     private func bounds(
         atLabel second: Int64, in store: any ArchiveStore
     ) throws(ArchiveError) -> (earliest: Int64, latest: Int64?)? {
@@ -104,7 +106,7 @@ extension ArchiveChain {
         return (nil, 0, true)
     }
 
-    /// Whether release b88ff637 wrote the whole chain.
+    /// Whether the older release b88ff637 wrote the whole chain.
     package func isOfOlderRelease(in store: any ArchiveStore) throws(ArchiveError) -> Bool {
         try WriterMark.read(of: name, in: store) == nil && origin?.isOrdered == false
     }

@@ -1,21 +1,21 @@
-// ArchiveChain.swift: the files of one chain, and the restorable range that their names imply.
+// ArchiveChain.swift: the files of one chain of the backup archive, and the restorable range that their names imply.
 // Belongs here: listing, and following the log by file name. Never here: reading contents (ArchiveReplay.swift).
 // Segments may overlap: a deposed leader can finish an upload after its successor has continued the chain.
 
 internal import Storage
 
-/// The file listing of a chain: a contiguous log of one timeline, with its bases.
+/// The files of a chain: an unbroken Raft log of one timeline (a cluster's history since its bootstrap or restore).
 package struct ArchiveChain {
     package let name: ChainName
-    /// Oldest first.
+    /// The full copies of the database from which a replay of the log can start, oldest first.
     package let bases: [BaseName]
-    /// Sorted by the index of their last entry.
+    /// The log files, sorted by the index of their last entry.
     package let segments: [SegmentName]
-    /// The clock jumps recorded in this chain, including retractions.
+    /// The wall-clock jumps recorded in this chain, and the records that retract a jump as a false alarm.
     var jumps: [ClockJump] = []
-    /// The manifest of the oldest readable base.
+    /// The manifest (metadata file) of the oldest readable base.
     package var origin: BaseManifest?
-    /// If `origin` is nil, the ID of the member that started this chain as its own; 0 if the leaders write it.
+    /// The ID of the member that started this chain for itself, or 0 if leaders share it; set only if `origin` is nil.
     var claimant: UInt64 = 0
 
     /// A range of revisions that can all be restored if the files are intact.
@@ -50,7 +50,7 @@ package struct ArchiveChain {
         segments[firstPosition(after: index)...].first { $0.first <= index + 1 }
     }
 
-    /// The position of the first segment that ends after an index.
+    /// The position in `segments` of the first segment that ends after entry `index`.
     private func firstPosition(after index: UInt64) -> Int {
         var (low, high) = (0, segments.count)
         while low < high {
@@ -73,7 +73,7 @@ package struct ArchiveChain {
         zip(segments, segments.dropFirst()).contains { $1.first <= $0.end.index }
     }
 
-    /// The newest state reachable by replaying from `base`; nil if the log ends before the base is consistent.
+    /// The newest state that replay from `base` reaches; nil if the log ends before `base.end`, which the base needs.
     func reachableEnd(of base: BaseName) -> ArchivePosition? {
         var (index, end) = (base.start, base.end)
         while let next = segment(after: index) { (index, end) = (next.end.index, next.end) }
@@ -89,7 +89,7 @@ package struct ArchiveChain {
         return windows
     }
 
-    /// Returns the error for a missing segment after `index`, whose full file name is unknown.
+    /// Returns the error that reports the segment after `index` as missing, with as much of its name as is known.
     package func missingSegment(after index: UInt64, in store: any ArchiveStore) -> ArchiveError {
         let folder = store.location + name.path + SegmentName.folder
         guard let next = segments.first(where: { $0.first > index }) else {
@@ -133,7 +133,7 @@ extension ArchiveChain {
         self.init(
             name: name, bases: bases,
             segments: try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init))
-        // List jumps after segments, because a jump is written before the segments whose times it affects.
+        // List jumps last: writers store a jump before the segments it affects, so no listed segment lacks its jumps.
         jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
         for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }
         if origin == nil { claimant = try WriterMark.read(of: name, in: store)?.writer ?? 0 }
@@ -141,7 +141,7 @@ extension ArchiveChain {
 }
 
 extension ChainName {
-    /// Whether the chain has a file for each part of a base.
+    /// Whether the chain has all of the part files that hold the pages of `base`.
     func hasParts(of base: BaseName, _ manifest: BaseManifest, in store: any ArchiveStore)
         throws(ArchiveError) -> Bool
     {

@@ -1,6 +1,8 @@
-// ArchiveFormat.swift: the contents of an archive's files.
+// ArchiveFormat.swift: the contents of the files in a backup archive.
 // Belongs here: the envelope and the messages. Never here: names (ArchiveNames.swift), replay.
 // Source: Formats.md. This is a persistent format: any change but a new field needs a new version.
+// An archive consists of chains. A chain is an unbroken Raft log, stored in segment files, plus bases: full copies of
+// the database from which replay starts. A timeline is a cluster's history since its bootstrap or restore.
 
 package import Etcd
 internal import Storage
@@ -26,7 +28,6 @@ enum ArchiveFile {
         return (0..<4).map { UInt8(truncatingIfNeeded: checksum.value >> (8 * UInt32($0))) }
     }
 
-    /// Reads a file, verifies it and decodes its message.
     static func read<Message: WireDecodable>(
         _ path: String, from store: any ArchiveStore
     ) throws(ArchiveError) -> Message {
@@ -87,12 +88,12 @@ struct ArchivedSpan: FieldMessage {
 
 /// A range of log entries, omitting those that change no pages, and the times of their revisions.
 struct ArchiveSegment: FieldMessage {
-    /// Keeps the entries plus an equal number of spans below `WireLimits.repeatedMessagesMax`.
+    /// Low enough that a segment's entries, plus as many spans, stay below `WireLimits.repeatedMessagesMax`.
     static let entriesMax = 30_000
 
     var entries: [ArchivedEntry] = []
     var spans: [ArchivedSpan] = []
-    /// The archive's age (see ArchiveRetention.swift) when this segment was written, in milliseconds.
+    /// How long the archive had been written to, by monotonic clocks, when this segment was added, in milliseconds.
     var age: Int64 = 0
 
     static var empty: Self { Self() }
@@ -128,20 +129,20 @@ package struct BaseManifest: FieldMessage {
     /// The timeline that this one was restored from; 0 for none.
     package var parent: UInt64 = 0
     package var parentRevision: Int64 = 0
-    /// The ID of the member that owns this chain; 0 if the leaders write it.
+    /// The ID of the member that writes this chain for itself; 0 if successive leaders share the chain.
     var writer: UInt64 = 0
-    /// Whether `predecessors` and `age` are recorded; false in manifests of release b88ff637.
+    /// Whether `predecessors` and `age` are recorded; false in manifests of the older release b88ff637.
     package var isOrdered = false
     var predecessors: [ChainEnd] = []
-    /// The archive's age when this base was completed, in milliseconds.
+    /// The archive's age (see `ArchiveSegment.age`) when this base was completed, in milliseconds.
     var age: Int64 = 0
-    /// Whether this chain replaces a chain with changes that the writer does not have.
+    /// Whether this chain was started because the previous chain has changes that the writer's database lacks.
     var followsRollback = false
-    /// True if neither the base's revision nor its file name has a trustworthy time.
+    /// True if the base's revision has no recorded time, and the clock that dated its file name was not trusted.
     var isClockInDoubt = false
     /// The number of bases that operators had requested when this base began.
     var baseRequests: UInt64 = 0
-    /// Whether an operator has resolved a conflict in favor of this timeline.
+    /// Whether an operator has chosen this timeline after two clusters wrote to the same archive.
     var isConfirmed = false
     /// The revision at which copying began; 0 in manifests of release b88ff637.
     package var startRevision: Int64 = 0
@@ -171,7 +172,7 @@ package struct BaseManifest: FieldMessage {
     }
 }
 
-/// Names another chain, and the index up to which that chain precedes the base that lists it.
+/// Another chain that a base lists, and the index up to which that chain's log is older than the base.
 struct ChainEnd: FieldMessage {
     var chain = ""
     var index: UInt64 = 0
@@ -190,12 +191,12 @@ struct ChainEnd: FieldMessage {
     }
 }
 
-/// Identifies the process that last claimed a chain; the only file that is ever overwritten.
+/// The file that names the process that last took over writing a chain; no other file is ever overwritten.
 struct WriterMark: FieldMessage {
     static let name = "writer"
 
     var token: UInt64 = 0
-    /// Set when the writer stops: the database still had this hash at `completeSecond`.
+    /// The database's hash when the writer stopped; the database still had this hash at `completeSecond`.
     var hash: UInt64 = 0
     var completeSecond: Int64 = 0
     /// The value of `BaseManifest.writer`, for a chain that has no manifest yet.

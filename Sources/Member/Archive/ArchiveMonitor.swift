@@ -1,6 +1,7 @@
-// ArchiveMonitor.swift: tracks the archive's lag on every member.
+// ArchiveMonitor.swift: tracks on every member how far the backup archive lags behind the cluster.
 // Belongs here: merging local progress with writers' reports. Never here: sending reports, metrics (Server/Backup).
-// The lag is the time since the archive was last known to be complete, so it grows when reports stop.
+// A writer is a member that uploads to the archive: the leader, or any member that keeps a chain (log) of its own. The
+// lag is the time since the archive was last known to have every change, so it grows when reports stop.
 
 package import Etcd
 internal import Storage
@@ -19,12 +20,12 @@ package struct ArchiveMonitor: Sendable {
     private var completeAt: Tick
     /// A revision that this member has applied and no writer has reported yet, and when it was first seen.
     ///
-    /// A follower that writes its own chain cannot tell when it falls behind, but the other members can.
+    /// A follower that writes its own chain cannot tell that it lags behind the cluster, so other members measure that.
     private var unreported: (revision: Int64, since: Tick)?
     private var isWriter = false
     /// Whether the leader is another member that sends no reports, as older releases do.
     private var leaderSendsNoReports = false
-    /// Whether this member has the backup flags, or the cluster has recorded an archive.
+    /// Whether an archive should exist, because this member has the backup flags or the cluster has recorded one.
     package private(set) var isExpected = false
     /// True if the cluster has recorded a backup location but this member has no backup flags.
     package private(set) var lacksFlags = false
@@ -43,7 +44,7 @@ package struct ArchiveMonitor: Sendable {
 
     /// Records that this member is writing the archive.
     ///
-    /// - Parameter moment: when the archive last had all changes; nil if not since this member became the writer.
+    /// - Parameter moment: when the archive last had all changes; nil if it has lagged since this member began writing.
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
         (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
@@ -70,7 +71,7 @@ package struct ArchiveMonitor: Sendable {
         }
     }
 
-    /// Whether `sender` is this member or has reported recently; releases up to b88ff637 never report.
+    /// Whether `sender` is this member or has reported recently; older releases, up to b88ff637, never report.
     package func hasReports(from sender: UInt64, now: Tick) -> Bool {
         sender == member || freshReports(now).contains { $0.member == sender }
     }

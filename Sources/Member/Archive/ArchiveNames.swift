@@ -1,4 +1,4 @@
-// ArchiveNames.swift: the names of an archive's folders and files, which encode metadata.
+// ArchiveNames.swift: the names of a backup archive's folders and files, which encode metadata.
 // Belongs here: formatting and parsing names. Never here: contents (ArchiveFormat.swift).
 // Source: Formats.md. A name parses only if it is exactly what Martlet would write, so no other file is
 // ever read or removed.
@@ -21,7 +21,7 @@ enum NumberedName {
             + suffix
     }
 
-    /// Parses a name's numbers; all but the one at index `wide` must be below 2^48, so that sums cannot overflow.
+    /// Parses a name's numbers, which must be below 2^48 so that sums cannot overflow, except for the hash at `wide`.
     static func parse(_ name: String, count: Int, _ suffix: String, wide: Int? = nil) -> [UInt64]? {
         let numbers = name.dropLast(suffix.count).split(separator: "-").compactMap { UInt64($0) }
         guard numbers.count == count, text(numbers, suffix) == name,
@@ -31,7 +31,8 @@ enum NumberedName {
     }
 }
 
-/// The folder of a chain: a contiguous log of one timeline, with the bases from which it can be replayed.
+/// The folder of a chain: an unbroken Raft log of one timeline (a cluster's history since its bootstrap or restore),
+/// with the bases (full copies of the database) from which the log can be replayed.
 package struct ChainName: Equatable, Sendable {
     package let timeline: UInt64
     /// Seconds since 1970.
@@ -63,7 +64,7 @@ package struct ArchivePosition: Equatable, Sendable {
     package var hash: UInt64
     /// The revision of the last complete batch.
     package var revision: Int64
-    /// When `revision` was created, or else the last recorded time before it; 0 if there is none.
+    /// When `revision` was created or, if that is unknown, the last recorded time before it; 0 if there is none.
     package var second: Int64
 
     fileprivate var numbers: [UInt64] {
@@ -101,11 +102,11 @@ extension SegmentName {
     }
 }
 
-/// The name of a base's manifest; a base copies all pages, and is consistent after replay up to `end`.
+/// The name of a base's manifest (metadata file).
 package struct BaseName: Equatable, Sendable {
     static let folder = "base/"
 
-    /// The last entry that needs no replay.
+    /// The log index at which copying began; pages change meanwhile, so a restore must replay from here to `end`.
     let start: UInt64
     let nonce: UInt32
     package let end: ArchivePosition
@@ -149,7 +150,7 @@ extension PartName {
     }
 }
 
-/// A clock jump is stored as a file without payload; its retraction is a second file, which sorts after it.
+/// Each clock jump is stored as a file without payload, and is retracted by a second file that sorts after the first.
 extension ClockJump {
     static let folder = "clock/"
 

@@ -1,11 +1,11 @@
-// ArchiveReplay.swift: rebuilds a database from a base and the log that follows it.
+// ArchiveReplay.swift: rebuilds a database from an archived base (a copy of all pages) and the log that follows it.
 // Belongs here: the order of files and entries, and verifying hashes. Never here: choosing a base (Offline/Archive),
 // patching pages (Storage's PageReplay).
 
 internal import Etcd
 package import Storage
 
-/// Replays an archive into a database file; confined to one thread.
+/// Replays one chain (an unbroken log, stored in segment files) into a database file; confined to one thread.
 package final class ArchiveReplay {
     private static let twoWritersHint =
         ". A copy of the data directory may have been started with the same backup flags"
@@ -23,14 +23,14 @@ package final class ArchiveReplay {
     private var batchSummary: EntrySummary?
     private(set) var applied: UInt64
     private var expectedHash: UInt64
-    /// The revision of the output file; valid once the base is complete.
+    /// The revision of the output file; valid only after `loadBase`.
     package private(set) var revision: Int64
-    /// The newest revision whose hash was verified; nil until the base is complete.
+    /// The newest revision whose hash was verified; nil before `loadBase`.
     package private(set) var verifiedRevision: Int64?
     /// The total size of the segments read so far.
     package private(set) var logBytes = 0
 
-    /// A batch that has not been applied yet.
+    /// A batch of writes, stored in one or more log entries, that has not been applied yet.
     package struct PendingBatch {
         package let header: StateHeader
         /// An upper bound for the commit time, in seconds since 1970.
@@ -51,7 +51,7 @@ package final class ArchiveReplay {
         (expectedHash, revision) = (base.end.hash, base.end.revision)
     }
 
-    /// Copies the base, and applies the entries that make it consistent.
+    /// Copies the base, whose pages were read at different times, and applies the entries that make them consistent.
     ///
     /// - Parameter progress: receives the fraction of pages copied.
     package func loadBase(progress: (Double) -> Void = { _ in }) throws(ArchiveError) {
@@ -96,7 +96,7 @@ package final class ArchiveReplay {
             guard let summary = entry.changes.withUnsafeBytes({ EntrySummary($0) }) else {
                 throw corruption("entry \(entry.index) has no header")
             }
-            // The first entry of a new term discards the parts of an unfinished batch (BatchParts).
+            // If the term changes in the middle of a batch, its leader failed, and the batch is void (BatchParts).
             var isAbandoned = batch.last.map { $0.term != entry.term } ?? false
             #if SIMULATION
                 if ServerBug.replayKeepsAbandonedParts.isPlanted { isAbandoned = false }
@@ -175,7 +175,7 @@ package final class ArchiveReplay {
         return expectedHash
     }
 
-    /// Whether the replay has passed the state at which another base is complete.
+    /// Whether the replay has reached the entry at which the base `other` becomes consistent.
     package func hasPassed(_ other: BaseName) -> Bool { applied >= other.end.index }
 
     private func corruption(_ reason: String) -> ArchiveError {

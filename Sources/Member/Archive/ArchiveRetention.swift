@@ -1,28 +1,31 @@
-// ArchiveRetention.swift: which files of a timeline are too old to keep.
+// ArchiveRetention.swift: which files of a backup archive are too old to keep.
 // Belongs here: that decision, and the order of removal. Never here: when it runs (Archiver+Bases.swift).
-// Source: Formats.md, "Retention". An archive's age is the time accumulated by its writers' monotonic
-// clocks, so a wrong wall clock cannot shorten the retention period unless the destination is full.
+// Source: Formats.md, "Retention". An archive consists of chains (unbroken logs) with bases (full copies of the
+// database). Retention goes by the archive's age, which is the time that its writers have counted on monotonic clocks,
+// so a wrong wall clock cannot shorten the retention period unless the destination is full.
 // Invariant: a file is removed only if a later base is complete. If removal is interrupted at any point, every
 // remaining base still has its pages and its log.
 
 internal import Etcd
 internal import Storage
 
-/// Finds the files that no point within the retention period needs.
+/// Finds the files that are not needed to restore any point within the retention period.
 struct ArchiveRetention {
     let retentionSeconds: Int64
     let store: any ArchiveStore
-    /// The current time, set if the destination is full; the period then ends now, and wall-clock times count too.
+    /// The current age and time, set only if the destination is full.
+    ///
+    /// The period is then counted back from now, and a base also expires if it is old enough by the wall clock.
     var emergency: (age: Int64, second: Int64?)?
 
     /// The paths to remove, in order.
     ///
-    /// The period ends at the second newest base, so that a restore from the oldest end of the window has a whole
-    /// interval between bases in which to finish.
+    /// The period is counted back from the second newest base, not from now. A restore of the oldest promised point
+    /// therefore has a whole interval between two bases to finish before its files are removed.
     ///
     /// - Parameters:
     ///   - current: the writer's newest chain that has a base.
-    ///   - chains: all chains of its timeline.
+    ///   - chains: all chains of the same timeline (a cluster's history since its bootstrap or restore).
     func obsoletePaths(
         behind current: ArchiveChain, among chains: [ArchiveChain]
     ) throws(ArchiveError) -> [String] {
@@ -34,7 +37,7 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
-            // Checking a base can mean reading it, so check the first base only if it would replace another chain.
+            // Checking a base is costly. No files precede the first base, so check it only if it frees another chain.
             let isCurrent = chain.name == current.name
             let isFirstNeeded = chains.contains {
                 Self.isReplaced($0, by: chain, from: first, isCurrent: isCurrent)
@@ -60,8 +63,9 @@ struct ArchiveRetention {
 
     /// Whether `other` has nothing newer than `base` of `chain`, and so can be removed.
     ///
-    /// Only the current chain's indexes are compared with a sibling's, because a superseded chain may hold a history
-    /// that a rollback discarded, with higher indexes than any live chain.
+    /// A sibling (another member's chain of this timeline) is judged by log index, but only against the current chain.
+    /// An older chain may hold entries that were lost when the cluster was put back to older data. Their indexes can
+    /// exceed those of every live chain, which would make a live sibling look obsolete.
     private static func isReplaced(
         _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName, isCurrent: Bool
     ) -> Bool {
@@ -96,7 +100,9 @@ struct ArchiveRetention {
         return nil
     }
 
-    /// Wall-clock seconds from `labels[position]` to the last label, minus the longest step, a possible clock jump.
+    /// The wall-clock seconds from `labels[position]` to the last of the times in `labels`.
+    ///
+    /// The longest step between two times is not counted, because it may be a clock jump.
     private static func labeledSeconds(_ labels: [Int64], after position: Int) -> Int64 {
         var highest = labels[...position].max() ?? 0
         let steps = labels[(position + 1)...].map { label in
@@ -117,7 +123,7 @@ struct ArchiveRetention {
         let listed = ArchiveChain(
             name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
         guard listed.reachableEnd(of: base) != nil else { return false }
-        // Read the contents only if the destination is full; otherwise later bases remain as a fallback.
+        // Verify the contents only if the destination is full, because this base may then be the only one left.
         guard emergency != nil else { return true }
         do throws(ArchiveError) {
             for number in 0..<manifest.partCount {
@@ -154,14 +160,14 @@ struct ArchiveRetention {
             + matchingPaths(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
             + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) })
         { name in
-            // Keep a jump that still affects times at or after the base.
+            // Keep a clock jump that makes any time restorable from the base uncertain.
             guard var jump = ClockJump(name: name) else { return false }
             jump.isRetracted = false
             return base.map { !jump.affects($0.since) } ?? true
         }
     }
 
-    /// The name that an unfinished file, NAME.WRITER.part, would have had.
+    /// Returns NAME for the temporary file NAME.WRITER.part of an unfinished upload, and other names unchanged.
     private static func finishedName(of name: String) -> String {
         let parts = name.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 4, name.hasSuffix(NumberedName.unfinishedSuffix),

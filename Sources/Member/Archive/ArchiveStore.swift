@@ -63,7 +63,6 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Runs `body` and wraps a `StorageError` in `ArchiveError.storage`.
 package func archiving<Result>(
     _ body: () throws(StorageError) -> Result
 ) throws(ArchiveError) -> Result {

@@ -1,6 +1,7 @@
-// Archiver+Bases.swift: when a writer takes a base, and when it removes old files.
+// Archiver+Bases.swift: when the archiver uploads a base (a full copy of the database), and when it removes old files.
 // Belongs here: that timing, and the age of the archive. Never here: the files of a base (BaseUpload.swift), which
 // files are too old (ArchiveRetention.swift).
+// The archiver works in short steps. It writes one chain at a time: an unbroken log, together with its bases.
 
 internal import Etcd
 internal import Raft
@@ -10,13 +11,16 @@ extension Archiver {
     private static let baseAgeSecondsMax: Int64 = 86_400
     private static let baseRetryMilliseconds: UInt64 = 8000
     private static let removalsPerStep = 8
-    /// Larger, because failed steps are seconds apart and nothing else can proceed until space is freed.
+    /// More than `removalsPerStep`, because failed steps are seconds apart and a full archive blocks all uploads.
     private static let removalsPerFailure = 1000
     private static let rpoIntervalsPerCheck: UInt64 = 10
 
     // MARK: age
 
-    /// Resumes counting the archive's age from the last value in `chain`; time since that value is not counted.
+    /// Resumes counting the archive's age from the last value stored in `chain`.
+    ///
+    /// Retention goes by this age. It is counted on the writer's monotonic clock, and stands still while no writer
+    /// runs.
     func continueAge(of chain: ArchiveChain?, at context: StepContext) throws(ArchiveError) {
         guard ageOrigin == nil || chain != nil && chain?.end?.hash != ownEnd?.position.hash else {
             return
@@ -39,14 +43,16 @@ extension Archiver {
         ageOrigin.map { $0.age + context.clocks.monotonic - $0.monotonic } ?? 0
     }
 
-    /// The earliest second that a base completed now can restore, whether or not a recent clock jump was correct.
+    /// The earliest second that a base completed now can restore.
+    ///
+    /// After a clock jump, either the estimated time or the wall clock may be right, so this takes the later one.
     private func firstRestorableSecond(at context: StepContext) -> Int64 {
         min(max(second, context.clocks.second), 1 << 47) + 1
     }
 
     // MARK: bases
 
-    /// Periodically checks that the newest base still exists, because uploads succeed even after it was deleted.
+    /// Periodically checks that the newest base still exists, because log uploads would not reveal its deletion.
     func checkBase(now: Tick) throws(ArchiveError) {
         let last = chain?.baseCheckedAt ?? now
         chain?.baseCheckedAt = last
@@ -63,7 +69,7 @@ extension Archiver {
         }
     }
 
-    /// A new base bounds the restore time, and lets retention remove older files.
+    /// Starts a base if one is requested or due: a new base shortens restores and lets retention remove older files.
     private func startBaseIfDue(at context: StepContext) throws(ArchiveError) {
         guard let open = chain, open.upload == nil else { return }
         let (requests, state) = (try record().baseRequests, pages.committedState)
@@ -76,7 +82,7 @@ extension Archiver {
                 isRequested || open.logBytesSinceBase >= bytesMax
                     || abs(firstRestorableSecond(at: context) - base.since) >= ageMax
             else { return }
-            // An operator's request for a base resolves a conflict in favor of this cluster.
+            // If another cluster also writes to this archive, an operator's request for a base chooses this cluster.
             if isRequested, try checkForConflicts(now: context.now), chain?.hasConflict == true {
                 try startChain(at: context, followsRollback: true)
                 chain?.isConfirmed = true
@@ -88,7 +94,7 @@ extension Archiver {
         let chains = try ArchiveChain.list(in: store, tailOnly: true)
         manifest.predecessors = try predecessors(among: chains)
         manifest.followsRollback = open.followsRollback
-        // Carry the flag forward, because retention removes the base that first recorded it.
+        // Copy the flag from earlier bases, because retention eventually removes the base that first recorded it.
         manifest.isConfirmed =
             open.isConfirmed
             || chains.contains {
@@ -124,7 +130,7 @@ extension Archiver {
         let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
         chain?.upload = upload
         guard let rate = settings.bytesPerSecond else { return true }
-        // Credit up to one poll interval of idle time to the rate limit.
+        // Time spent waiting for this step, up to one poll interval, counts as time already paused for the rate limit.
         let start = max(
             nextPart.milliseconds,
             now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
@@ -137,7 +143,8 @@ extension Archiver {
         guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
-        // If the volume was unmounted, the manifest would be written to the empty mount point without its parts.
+        // Check the chain first. If its volume was unmounted, the manifest that completes the base would be written to
+        // the empty mount point, without the pages.
         guard try ownsChain(claiming: true) else {
             suspend()
             return true
@@ -168,7 +175,7 @@ extension Archiver {
 
     // MARK: retention
 
-    /// Removes a few obsolete files and returns whether more remain; after a failure they wait for the next base.
+    /// Removes a few obsolete files and returns whether more remain; a failure postpones the rest until the next base.
     func removeObsoleteFiles() -> Bool {
         guard chain?.base != nil else { return false }
         return remove(count: Self.removalsPerStep, emergency: nil)
@@ -213,7 +220,7 @@ extension Archiver {
         let chains = try ArchiveChain.list(
             in: store, timeline: try record().timeline, tailOnly: true)
         let chainsWithBase = chains.filter { !$0.bases.isEmpty }
-        // The chain that is being written may have no base yet.
+        // The chain that is being written may have no base yet; in that case use this writer's newest chain with one.
         guard
             let current = chainsWithBase.first(where: { $0.name == chain?.name })
                 ?? chainsWithBase.heads.first(where: { $0.writer == settings.member })

@@ -1,13 +1,15 @@
 // Archiver+Chains.swift: which chain a writer continues, when it starts one, and how it detects other writers.
 // Belongs here: those decisions. Never here: comparing a chain with the log (ChainResumption.swift), the order of
 // chains (ChainOrder.swift).
+// A chain is an unbroken archived log, with bases (full copies of the database). A rollback means that the cluster's
+// data was put back from an older copy. A clone is a second cluster, started from a copy with the same backup flags.
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
 extension Archiver {
-    /// How long a chain may be ahead of this member before that counts as a rollback.
+    /// How long a chain may have entries that this member lacks before the member assumes a rollback instead of lag.
     private static let aheadMilliseconds: UInt64 = 5000
     private static let conflictCheckMilliseconds: UInt64 = 60_000
     static let releasedReason = "the WAL no longer has the entries that follow the archive"
@@ -15,16 +17,16 @@ extension Archiver {
         "the archive has changes that this member lacks: its data directory is an older copy, or a copy of it was "
         + "started with the same backup flags"
 
-    /// Continues the newest chain of this timeline or starts a new one; does nothing until it can tell which is right.
+    /// Continues the newest chain of this cluster's history or starts a new one; does nothing while it cannot decide.
     func resume(at context: StepContext) throws(ArchiveError) {
         let record = try record()
         guard record.timeline != 0 else { return }
         let chains = try ArchiveChain.list(in: store, timeline: record.timeline, tailOnly: true)
         reportIfMissing(record, among: chains)
-        // Ignore chains without a base; the condition that started such a chain is detected again below.
+        // Ignore chains without a base. If such a chain was started because of a gap, the gap is found again below.
         let heads = chains.heads.filter { !$0.bases.isEmpty }
         var own = heads.filter { $0.writer == settings.member }
-        // Older releases did not record the writer, so adopt such a chain only if there is exactly one.
+        // Chains of older releases do not name their writer, so adopt one only if there is no other such chain.
         let unclaimed = heads.filter { $0.origin?.isOrdered == false }
         if own.isEmpty, unclaimed.count == 1 { own = unclaimed }
         let candidates =
@@ -43,7 +45,7 @@ extension Archiver {
                 return
             case .uncommitted: return
             case .ahead where !context.isSoleVoter:
-                // A chain from an older release may be shared, and other members may have extended it, so wait longer.
+                // Wait longer for a chain of an older release: other members may share it and be ahead of this member.
                 let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
                 let since = context.hasLeader ? aheadSince ?? context.now : context.now
                 aheadSince = since
@@ -56,8 +58,8 @@ extension Archiver {
             case .released: gap = gap ?? (end.revision, false)
             }
         }
-        // If the recorded chain still leads to this member's state, then either this cluster or the writer that
-        // replaced that chain is a clone, and only an operator can tell which.
+        // The cluster records which chain it writes. If this member could still continue that chain, yet a chain with
+        // other changes has replaced it, then one of the two writers is a clone. Only an operator can tell which.
         var contested: [ChainName] = []
         if gap?.isRollback == true,
             let recorded = chains.first(where: { $0.name.text == record.chain }),
@@ -69,7 +71,8 @@ extension Archiver {
         }
         try startChain(at: context, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
-        // Not a rollback if this process wrote the chain (a clone extended it), or if a per-member writer may just lag.
+        // Record a rollback only if nothing else explains the chain's extra changes. If this process wrote the chain, a
+        // clone added them. If each member writes its own chain, this member may only be lagging.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
             settings.member == 0 || context.isSoleVoter
         {
@@ -83,7 +86,7 @@ extension Archiver {
                 reason: gap.isRollback ? Self.divergedReason : Self.releasedReason))
     }
 
-    /// Reports a gap, once, if the chain that the cluster has recorded has no base in this place.
+    /// Reports a gap, once, if the destination has no base of the chain that the cluster has recorded as its own.
     private func reportIfMissing(_ record: ArchiveRecord, among chains: [ArchiveChain]) {
         if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
             !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
@@ -101,7 +104,7 @@ extension Archiver {
         // A folder may have been deleted, and chains of older releases have no folder for clock jumps.
         for folder in ChainName.folders { try store.createFolder(found.name.path + folder) }
         var opened = OpenChain(tail: tail, jumps: found.jumps)
-        // Upload at once: the missing entries have already been buffered by the previous writer.
+        // Upload at once: the entries that the chain lacks have already waited in the previous writer's buffer.
         opened.bufferedSince = Tick(milliseconds: 0)
         opened.logBytesSinceBase = found.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
         let newest = found.bases.last
@@ -146,7 +149,7 @@ extension Archiver {
 
     /// Whether the chain still ends where this member left it; checked before each upload.
     ///
-    /// While the chain's mark holds this process's token, the check costs only two requests.
+    /// The chain's mark file holds a token of its last writer. If that is this process, the check takes two requests.
     ///
     /// - Throws: `missing` if the chain is gone.
     func ownsChain(claiming: Bool) throws(ArchiveError) -> Bool {
@@ -160,8 +163,8 @@ extension Archiver {
         else { return false }
         let mark = try WriterMark.read(of: name, in: store)
         if isClaimed, mark?.token == token {
-            // The token also matches if the destination was restored from a copy, or if this process was reverted to a
-            // memory snapshot, so check the last segment too.
+            // A matching token is not enough: the destination may have been restored from a copy, or this process
+            // reverted to a VM snapshot. So also check that the last segment it wrote is still the chain's last.
             guard let last = chain?.tail.lastSegment?.text else { return true }
             let names = try store.names(from: last, in: name.path + SegmentName.folder)
             guard names.first == last else {
@@ -171,10 +174,10 @@ extension Archiver {
             mayBeReverted = true
         }
         let missing = ArchiveError.missing(file: store.location + name.path + WriterMark.name)
-        // Chains of older releases have no mark before the first claim.
+        // A missing mark is an error only after this process has written it: chains of older releases have none.
         guard mark != nil || !isClaimed else { throw missing }
         chain?.isClaimed = false
-        // Claim before listing, so that any process that writes after the listing sees this token.
+        // Write the token before listing, so that any other writer that uploads after the listing sees the token.
         if claiming {
             try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
         }
@@ -195,14 +198,16 @@ extension Archiver {
         }
     }
 
-    /// Listing the files of all chains is expensive, so repeat it only rarely unless the set of chains has changed.
+    /// Whether `checkForConflicts` is due; it lists the files of all chains, which is expensive.
+    ///
+    /// It is due periodically, when the set of chains has changed, and when the last check asked to be repeated.
     private func mayHaveConflicts(now: Tick) throws(ArchiveError) -> Bool {
         guard let (names, seen) = chain?.neighbors else { return true }
         return try ArchiveChain.names(in: store) != names
             || names.count > 1 && now.since(seen) >= Self.conflictCheckMilliseconds
     }
 
-    /// Records whether another writer has a concurrent chain; returns false if this member's chain was superseded.
+    /// Records whether another writer has a concurrent chain; returns false if a newer chain has replaced our own.
     @discardableResult
     func checkForConflicts(now: Tick) throws(ArchiveError) -> Bool {
         #if SIMULATION
@@ -218,7 +223,8 @@ extension Archiver {
         if !conflicts.isEmpty, chain?.hasConflict == false { report(.conflict(conflicts)) }
         chain?.hasConflict = !conflicts.isEmpty
         let successors = chains.filter { $0.supersedes(own) }
-        // Another writer may still be active: writing its first base, or writing to a chain that this chain replaced.
+        // Check again after the next upload if another writer may still be active: one that is writing its first base,
+        // or the writer of a chain that this chain replaced.
         let isPending = chains.contains { $0.bases.isEmpty && !own.supersedes($0) }
         let isSettled = successors.isEmpty && !isPending && own.origin?.followsRollback != true
         chain?.neighbors = isSettled ? (chains.map(\.name), now) : nil

@@ -1,5 +1,7 @@
 // Archiver+Predecessors.swift: what a new base records about the other chains in the archive.
 // Belongs here: which chains it follows, and which hold foreign changes. Never here: ordering (ChainOrder.swift).
+// A chain is an unbroken archived log, and a base is a full copy of the database in a chain. Changes are foreign if
+// another cluster wrote them, such as a clone that was started with the same backup flags.
 
 internal import Etcd
 internal import Storage
@@ -14,7 +16,7 @@ extension Archiver {
         var ends: [ChainEnd] = []
         for other in others {
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
-            // Retention removes the base that first recorded another writer, so each later base repeats the mark.
+            // Once a chain is marked as foreign, every later base repeats that, because retention removes old bases.
             let mark = own?.origin?.predecessors.first { $0.chain == end.chain && $0.isForeign }
             if let mark {
                 (end.isForeign, end.ownRevision) = (true, mark.ownRevision)
@@ -31,7 +33,7 @@ extension Archiver {
                 if let own, !other.bases.isEmpty, other.origin?.isOrdered == true {
                     end.isForeign = !own.supersedes(other)
                 }
-                // A deposed leader can finish an upload late, with entries that this chain's first base includes.
+                // A deposed leader may still upload entries to `other`. Cover them: the first base has their changes.
                 if chain.base == nil { end.index = max(end.index, pages.committedState.index) }
             }
             ends.append(end)
@@ -41,8 +43,9 @@ extension Archiver {
 
     /// Returns the last revision of `other` known to come from this cluster; nil if `other` has no foreign revisions.
     ///
-    /// A rollback requires a restart, and leaves no chain that ends in this member's history. So changes written after
-    /// `former`, or after this process started, come from another cluster.
+    /// Changes that this member lacks are either foreign, or were lost in a rollback of its data to an older copy. A
+    /// rollback requires a restart, and leaves no chain that this member can continue. So it cannot explain changes
+    /// that were written after `former`, or after this process started: those are foreign.
     ///
     /// - Parameter former: the chain that this process wrote previously.
     private func ownRevision(of other: ArchiveChain, former: ArchiveChain?) throws(ArchiveError)

@@ -2,13 +2,15 @@
 // Belongs here: its state, and when segments are due. Never here: chains (Archiver+Chains.swift), bases and retention
 // (Archiver+Bases.swift), threads, clocks and retries (Server/Backup, the simulator).
 // Source: Formats.md. The archiver reads only committed state, and the replica never waits for it.
+// It appends segments (log files) to a chain, which is an unbroken log, and occasionally adds a base, which is a full
+// copy of the database. The member that does this is the writer. A rollback puts the cluster back to older data.
 
 package import Etcd
 internal import Raft
 package import Storage
 
 package struct ArchiverSettings: Sendable {
-    /// The recovery point objective.
+    /// The recovery point objective (RPO): the longest that a committed change may be missing from the archive.
     package var rpoMilliseconds: UInt64
     package var retentionSeconds: Int64
     /// The rate limit for writing a base; nil for no limit.
@@ -22,7 +24,7 @@ package struct ArchiverSettings: Sendable {
     // Only tests and the simulator lower these sizes.
     var segmentBytes = 4 << 20
     var partPages = ArchivePart.pagesMax
-    /// The minimum amount of log since the last base that triggers a new base.
+    /// A new base is started because of log growth only after at least this many bytes of log.
     var logBytesPerBaseMin = 256 << 20
 
     package init(rpoMilliseconds: UInt64, retentionSeconds: Int64, bytesPerSecond: Int64? = nil) {
@@ -30,7 +32,6 @@ package struct ArchiverSettings: Sendable {
         self.bytesPerSecond = bytesPerSecond
     }
 
-    /// How often the log is polled.
     package var pollMilliseconds: UInt64 { min(max(1, rpoMilliseconds / 10), 1000) }
     /// How long a change is buffered; the rest of the RPO is left for polling and uploading.
     var bufferMilliseconds: UInt64 { rpoMilliseconds * 6 / 10 }
@@ -59,7 +60,7 @@ package final class Archiver {
         let clocks: ClockReading
         /// Whether this member is the only voter, so that it can neither lag nor be deposed.
         let isSoleVoter: Bool
-        /// Without a leader, this member cannot know whether it lags.
+        /// Whether a leader is known; without one, this member cannot tell whether it lags behind the cluster.
         let hasLeader: Bool
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
@@ -87,23 +88,25 @@ package final class Archiver {
     var aheadSince: Tick?
     /// The time of the oldest change that the chain lacked when this member resumed it; nil once caught up.
     var behindSince: Int64?
-    /// The name of a chain that could not be started yet.
+    /// The name chosen for a new chain whose creation failed, kept for the next attempt.
     var unstartedChain: ChainName?
     /// The last state that this process wrote to a chain, or found there and verified against its own log.
     var ownEnd: (chain: ChainName, position: ArchivePosition)?
-    /// Whether the chain has segments under this process's token that this process does not remember writing.
+    /// Whether this process may have been reverted to a VM snapshot.
+    ///
+    /// The evidence is that the chain has this process's token, but also segments that it does not remember writing.
     var mayBeReverted = false
     /// When this process detected a rollback of the cluster's data, in seconds since 1970; 0 if it has not.
     var rollbackSecond: Int64 = 0
     /// The chain that has already been reported as missing.
     var missingChain: String?
-    /// The archive's age and the monotonic time at which it had that age, both in milliseconds.
+    /// The archive's age (the total running time of its writers) at a given monotonic time, both in milliseconds.
     var ageOrigin: (age: Int64, monotonic: Int64)?
     var nextPart = Tick(milliseconds: 0)
     var isRetentionDue = false
     /// Paths to remove, in reverse order.
     var obsolete: [String] = []
-    /// When the archive last had every committed change; nil if not since this member became the writer.
+    /// When the archive last had every committed change; nil if it has lagged since this member became the writer.
     package private(set) var completeAt: Tick?
 
     /// The writer's state for its current chain.
@@ -117,15 +120,15 @@ package final class Archiver {
         var mayNeedBase = false
         var logBytesSinceBase = 0
         var bufferedSince: Tick?
-        /// The number of operator requests for a base that `base` satisfies.
+        /// How many bases operators had requested when `base` began; a higher count asks for a new base.
         var baseRequests: UInt64 = 0
         /// The clock jumps already stored in the chain.
         var jumps: [ClockJump] = []
         /// Whether this process has written its token to the chain's `WriterMark`.
         var isClaimed = false
-        /// Whether this chain replaces a chain with changes that this member does not have.
+        /// Whether this chain was started because the previous chain has changes that this member lacks.
         var followsRollback = false
-        /// The chains that this chain's first base must not supersede.
+        /// Chains of a rival writer that may be the real cluster, so this chain must not claim to replace them.
         var contested: [ChainName] = []
         /// Whether an operator's request started this chain to resolve a conflict.
         var isConfirmed = false
@@ -147,12 +150,14 @@ package final class Archiver {
         token = generator.next() | 1
     }
 
-    /// The oldest index that the log should keep; 0 (keep everything) until the chain's end is known.
+    /// The oldest index that the Raft log should keep for archiving; 0 (keep everything) until a chain is open.
     package var firstNeededIndex: UInt64 {
         chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
     }
 
-    /// The report for other members, without `writer`; its lag covers only the backlog from a previous writer.
+    /// The report for other members, to which `ArchiveMonitor` adds the writer's ID and the current lag.
+    ///
+    /// The lag given here is only the age of the backlog that a previous writer left.
     package var progress: ArchiveProgress {
         .with { progress in
             progress.rpoMilliseconds = settings.rpoMilliseconds
@@ -165,9 +170,9 @@ package final class Archiver {
         }
     }
 
-    /// The request that updates the cluster's archive record; nil if the record is up to date.
+    /// The request that updates the cluster's replicated record of its archive; nil if the record is up to date.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        // Record a rollback without waiting for the new base, because operators run an undo right after a rollback.
+        // Do not wait for the new base: operators often run an undo right after a rollback, and it needs this time.
         if rollbackSecond > record.rollbackSecond {
             var request = ArchiveRequest(.recordRollback)
             request.rollbackSecond = rollbackSecond
@@ -186,7 +191,7 @@ package final class Archiver {
 
     /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
     ///
-    /// - Parameter isLast: whether this member stops being the writer; the step then only flushes the buffered log.
+    /// - Parameter isLast: whether this member is about to stop writing; the step then only flushes the buffered log.
     package func step(at context: StepContext, isLast: Bool = false) throws(ArchiveError) -> Bool {
         trustedSecond = clock.evaluate(context.clocks).second
         second = trustedSecond ?? clock.estimate(context.clocks)
@@ -237,7 +242,7 @@ package final class Archiver {
         if !isEmpty {
             let since = chain?.bufferedSince ?? context.now
             chain?.bufferedSince = since
-            // Write at once if an operator is waiting for a check or a base.
+            // Write at once if an operator has requested a check or a base, and the chain lacks that request's entry.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
                 isUrgent || isRequested || isContiguous == false
@@ -275,7 +280,7 @@ package final class Archiver {
         report(.wroteSegment(revision: tail.end.revision, byteCount: byteCount))
     }
 
-    /// Writes the clock jumps that the chain lacks; must run before any time that they affect is written.
+    /// Writes the wall-clock jumps that the chain lacks; call it before writing a file whose times they affect.
     func writeJumps() throws(ArchiveError) {
         guard let (name, known) = chain.map({ ($0.name, $0.jumps) }) else { return }
         let jumps = try reading { (connection) throws(StorageError) in
@@ -301,7 +306,7 @@ package final class Archiver {
         }
     }
 
-    /// The cluster's archive record; its timeline is 0 if there is no database yet.
+    /// The cluster's archive record; its `timeline` is 0 if there is no database yet.
     func record() throws(ArchiveError) -> ArchiveRecord {
         guard pages.committedState.pageCount > 0 else { return .empty }
         return try reading(ArchiveRecord.init(storedOn:))

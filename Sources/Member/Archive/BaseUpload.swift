@@ -1,12 +1,11 @@
-// BaseUpload.swift: copies all pages to the archive, one part at a time.
+// BaseUpload.swift: uploads a base (a copy of all database pages) to the archive, one part (file) at a time.
 // Belongs here: reading and writing parts, and the manifest. Never here: when a base is due (Archiver+Bases.swift).
-// Each part is read from the newest committed state, so a slow bucket pins no old page versions. Replaying the entries
-// committed during the upload makes the copy consistent (Storage's PageReplay).
+// Each part is read from the newest committed state, so a slow upload keeps no old page versions in memory. The parts
+// thus differ in age; a restore reconciles them by replaying the entries committed meanwhile (Storage's PageReplay).
 
 internal import Etcd
 internal import Storage
 
-/// A base whose upload is in progress.
 struct BaseUpload {
     private let chain: ChainName
     private let start: ArchivePosition
@@ -17,10 +16,10 @@ struct BaseUpload {
     /// The state from which the last part was read.
     private(set) var end: StoreState
     private(set) var byteCount = 0
-    /// The manifest to write; `finish` adds the counts.
+    /// The metadata file that completes the base; `finish` adds the counts of pages and parts.
     var manifest: BaseManifest
 
-    /// - Parameter start: where the chain's log ends now.
+    /// - Parameter start: where the log of `chain`, the archive folder that receives the base, ends now.
     init(
         in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32,
         manifest: BaseManifest
@@ -44,7 +43,7 @@ struct BaseUpload {
             _ = try reader.read(pages: count, into: &bytes)
             return reader.state
         }
-        // The database may have shrunk since the start.
+        // Pad with zeros, because the database may have shrunk since the upload started.
         bytes += repeatElement(0, count: count * PageLimits.pageBytes - bytes.count)
         let compressed = CompressedBlock.compress(bytes)
         let part = ArchivePart(pages: Bytes(compressed ?? bytes), isCompressed: compressed != nil)
@@ -60,7 +59,7 @@ struct BaseUpload {
     /// Writes the manifest, once the chain's log has all changes up to `end`.
     ///
     /// - Parameters:
-    ///   - logEnd: the last index of the chain's log; it is before `end` if the entries in between change nothing.
+    ///   - logEnd: the chain's last index; it is below `end.index` if the entries in between change no pages.
     ///   - second: when the revision of `end` was created.
     ///   - since: the earliest second that can be restored from this base.
     func finish(

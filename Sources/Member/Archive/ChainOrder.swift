@@ -1,7 +1,8 @@
-// ChainOrder.swift: which chains of an archive supersede which others.
+// ChainOrder.swift: which chains (unbroken logs) of a backup archive supersede, or come after, which others.
 // Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Offline/Archive).
-// Source: Formats.md, "The order of chains". Each base lists the chains that its writer saw and where
-// they ended. A chain that has grown since then was written concurrently, regardless of wall-clock times.
+// Source: Formats.md, "The order of chains". Each base (full copy of the database) lists the other chains that its
+// writer saw, and where they ended. If such a chain has grown since, the two were written concurrently, whatever the
+// clocks say. A timeline is a cluster's history since its bootstrap or restore.
 
 internal import Storage
 
@@ -9,7 +10,7 @@ extension ArchiveChain {
     /// To allow for clock skew, chains count as concurrent only if they overlap for longer than this.
     private static let overlapSecondsMin: Int64 = 2
 
-    /// The ID of the member that writes this chain with `--martlet-backup-from=member`; 0 if the leaders write it.
+    /// The ID of the member that writes this chain with `--martlet-backup-from=member`; 0 if leaders share it.
     package var writer: UInt64 { origin?.writer ?? claimant }
 
     /// Whether this chain began after `other` had ended.
@@ -23,14 +24,14 @@ extension ArchiveChain {
         case (let seen?, _): return seen
         case (nil, _?): return false
         case (nil, nil):
-            // Neither chain lists the other: an older release wrote this chain, or one was absent when the other began.
+            // Neither lists the other: an older release wrote this chain, or the earlier chain was absent at the time.
             guard !isSibling(of: other), !overlaps(other) else { return false }
             let hasOneLog = name.timeline == other.name.timeline && origin?.isOrdered == true
             return hasOneLog ? position > other.position : recency > other.recency
         }
     }
 
-    /// Whether `other` has not grown since this chain's writer listed it; nil if the writer did not list it.
+    /// Whether `other` still ends where this chain's oldest base saw it end; nil if that base does not list it.
     fileprivate func hasSeenEnd(of other: ArchiveChain) -> Bool? {
         origin?.predecessors.first { $0.chain == other.name.path }.map {
             $0.index >= other.end?.index ?? 0
@@ -55,7 +56,7 @@ extension ArchiveChain {
         (end?.index ?? 0, name.created, name.nonce)
     }
 
-    /// A sort key by the time of the last change, not of creation: a deposed leader may start a chain on old state.
+    /// A sort key by the time of the last change, because a deposed leader can create a new chain with old data.
     private var recency: (Int64, UInt64, Int64, UInt32) {
         (latestSecond, end?.index ?? 0, name.created, name.nonce)
     }
@@ -65,7 +66,7 @@ extension [ArchiveChain] {
     /// The chains that no other chain supersedes, longest log first.
     package var heads: [ArchiveChain] {
         let heads = filter { chain in !contains { $0.supersedes(chain) } }
-        // With wrong clocks, the chains of an older release can supersede each other in a cycle.
+        // If no chain is left, wrong clocks have ordered chains of an older release in a cycle; return them all.
         return (heads.isEmpty ? self : heads).sorted { $0.position > $1.position }
     }
 
@@ -84,7 +85,7 @@ extension [ArchiveChain] {
     package func ownRevision(of chain: ArchiveChain) -> Int64? {
         var marks: [ChainEnd] = []
         for later in prefix(while: { $0.name != chain.name }) {
-            // Skip a chain that a copy of the cluster wrote, because it reports the real cluster as foreign.
+            // Skip a chain already known to come from a clone, because it would mark the real cluster as foreign.
             guard !marks.contains(where: { $0.chain == later.name.path && $0.ownRevision == 0 })
             else { continue }
             marks += later.origin?.predecessors.filter(\.isForeign) ?? []
@@ -115,9 +116,10 @@ extension [ArchiveChain] {
         lineage(of: one).last?.id == lineage(of: other).last?.id
     }
 
-    /// The chains of unrelated clusters that were in the archive before `timeline` and its relatives.
+    /// The chains of unrelated clusters that were in the archive before `timeline` and any timeline related to it.
     ///
-    /// They suggest that `timeline` was bootstrapped empty by accident, unless an operator has since accepted it.
+    /// Such chains suggest that the cluster was bootstrapped empty by accident. They are no longer returned once an
+    /// operator has accepted `timeline` by requesting a base.
     package func unrelatedChains(to timeline: UInt64) -> [ArchiveChain] {
         let relatives = filter { areRelated($0.name.timeline, timeline) }
         return filter { other in
@@ -131,7 +133,7 @@ extension [ArchiveChain] {
         }
     }
 
-    /// The heads with a base that were written concurrently with `chain` and are not its siblings.
+    /// The other heads that have a base and were written concurrently with `chain`, except for its siblings.
     package func conflictingChains(of chain: ArchiveChain) -> [ArchiveChain] {
         heads.filter {
             $0.name != chain.name && !$0.bases.isEmpty && !$0.supersedes(chain)

@@ -1,4 +1,4 @@
-// ChainResumption.swift: whether a member can continue an existing chain.
+// ChainResumption.swift: whether a member can append to an existing chain (an unbroken log in the backup archive).
 // Belongs here: comparing the chain's end with the local log. Never here: acting on the result (Archiver+Chains.swift).
 
 internal import Etcd
@@ -10,14 +10,14 @@ enum ChainResumption {
     case continues(LogTail)
     /// The member has the chain's last entry, and has yet to learn that it is committed.
     case uncommitted
-    /// The member's log ends before the chain: it lags, or its cluster was rolled back.
+    /// The chain has entries beyond the member's log: the member lags, or its data was put back from an older copy.
     case ahead
     /// The member's log no longer has the entries that follow the chain.
     case released
     /// The member's database had a different hash at the chain's last index.
     case diverged
 
-    /// The maximum number of entries without page changes to skip when searching for the hash at an index.
+    /// The most entries without page changes that are skipped, going backward, to find the database hash at an index.
     private static let skippedEntriesMax: UInt64 = 64
 
     init(

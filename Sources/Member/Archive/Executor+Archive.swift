@@ -1,13 +1,13 @@
-// Executor+Archive.swift: the cluster's record of its archive, in the replicated state.
+// Executor+Archive.swift: the cluster's record of its backup archive, in the replicated state.
 // Belongs here: reading and changing it. Never here: writing the archive (Archiver.swift).
-// The record changes with a new chain or on an operator's request, never with the archive's progress: each change would
-// itself have to be archived, and an idle cluster must write nothing.
+// The record changes only when a new chain (archived log) starts or an operator asks. It does not track progress: each
+// update would itself have to be archived and cause another update, so an idle cluster would never stop writing.
 
 package import Etcd
 package import Storage
 
 extension ArchiveRecord {
-    /// Reads the record from a database, ignoring a record inherited through a restore from another timeline.
+    /// Reads the record from a database; a restored cluster ignores the record that it inherited from the original.
     package init(storedOn connection: Connection) throws(StorageError) {
         let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
         let stored = try MetaTable(connection: connection).bytes(.archive).flatMap(

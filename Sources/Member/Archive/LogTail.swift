@@ -1,16 +1,16 @@
-// LogTail.swift: the committed entries that a chain does not have yet.
+// LogTail.swift: the committed entries that a chain (an unbroken log in the backup archive) does not have yet.
 // Belongs here: reading them from the log, and writing them as a segment. Never here: scheduling (Archiver.swift).
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
-/// The end of a chain, and the entries buffered for its next segment.
+/// The end of a chain, and the entries buffered for its next segment (log file).
 struct LogTail {
     let chain: ChainName
     /// Where the chain's files end.
     private(set) var end: ArchivePosition
-    /// The last segment that this value wrote.
+    /// The last segment written by `write`; nil if there is none, or retention has removed it.
     private(set) var lastSegment: SegmentName?
     /// The index of the last entry read from the log.
     private(set) var cursor: UInt64
@@ -18,10 +18,10 @@ struct LogTail {
     private var byteCount = 0
     /// The state after the last buffered entry; `end` if the buffer is empty.
     private var newest: ArchivePosition
-    /// Whether the last entry that was buffered or archived may be part of an unfinished batch.
+    /// Whether the last entry that was buffered or archived belongs to a batch that continues in the next entry.
     private var isInBatch: Bool
 
-    /// - Parameter cursor: the index after which reading starts; entries between `end` and it must change nothing.
+    /// - Parameter cursor: reading starts after this index; the entries after `end` up to it must change no pages.
     init(chain: ChainName, end: ArchivePosition, cursor: UInt64, isInBatch: Bool = false) {
         (self.chain, self.end, self.cursor) = (chain, end, cursor)
         (newest, self.isInBatch) = (end, isInBatch)
@@ -40,7 +40,7 @@ struct LogTail {
         }
     }
 
-    /// Buffers durable entries through `last` or until full; returns false if the log no longer has the next entry.
+    /// Buffers durable entries up to index `last` or until the buffer is full; returns false if the next entry is gone.
     mutating func collect(
         from log: LogStore, through last: UInt64, bytesMax: Int, clock: Int64
     ) throws(ArchiveError) -> Bool {

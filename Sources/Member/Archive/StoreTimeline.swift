@@ -4,7 +4,7 @@
 internal import Etcd
 package import Storage
 
-/// One history; every bootstrap, restore and recovery starts another.
+/// A timeline is one history of a cluster; every bootstrap, restore and disaster recovery starts a new one.
 package struct StoreTimeline: Equatable, Sendable {
     package let id: UInt64
     /// The timeline that this one was restored from; 0 for none.
@@ -21,7 +21,9 @@ package struct StoreTimeline: Equatable, Sendable {
         parentRevision = try meta.value(.parentRevision) ?? 0
     }
 
-    /// Hashes the incarnation, which must stay secret: members use it to prove that they have the cluster's data.
+    /// Derives a timeline's ID from the cluster's incarnation.
+    ///
+    /// The ID is a hash because the incarnation must stay secret: members use it to prove they have the cluster's data.
     package static func id(ofIncarnation incarnation: Int64) -> UInt64 {
         let digest = SHA256()
         digest.update(Array("timeline \(incarnation)".utf8))

@@ -25,7 +25,7 @@ package enum AccessRequirement: Equatable, Sendable {
 package enum AccessStage: Equatable, Sendable {
     /// On the receiving member, when the request arrives; only for methods that do not read the store.
     case onArrival
-    /// On the receiving member, after it has pinned the state to read.
+    /// On the receiving member, against the database state from which the request is then read.
     case onReading
     /// On arrival, so that a caller without permission causes no work, and again on the state that is read.
     case onArrivalAndReading
@@ -43,7 +43,7 @@ extension Method {
         switch self {
         case .range, .rangeStream, .changes: AccessRule(requirement: .keys, stage: .onReading)
         case .put, .deleteRange: AccessRule(requirement: .keys, stage: .onExecution)
-        // A read-only transaction is checked like a range.
+        // A read-only transaction bypasses the log, and is checked like a range instead.
         case .txn: AccessRule(requirement: .keys, stage: .onExecution)
         case .compact, .format, .archive: AccessRule(requirement: .root, stage: .onExecution)
         case .watch: AccessRule(requirement: .keys, stage: .onReading)
@@ -76,8 +76,8 @@ extension Method {
 
     /// The error for a call or stream whose client deadline expires.
     ///
-    /// Go's client retries after "context deadline exceeded" if its own clock shows time left. So, as in etcd, that
-    /// error is used only for calls that change nothing.
+    /// Go's client retries after "context deadline exceeded" if its own clock shows time left, which could apply a
+    /// write twice. So, as in etcd, only calls that change nothing get that error.
     package var deadlineError: EtcdError {
         switch self {
         case .unlock, .proclaim, .resign: .timeout

@@ -2,20 +2,20 @@
 // Belongs here: limits and their reasons. Never here: user settings (Settings).
 
 package enum AuthLimits {
-    /// Changing any user reloads all users, at about 1 us each.
+    /// Limited because a change to any user reloads all users, which takes about 1 µs per user.
     static let usersMax = 100_000
     static let rolesMax = 100_000
     static let rolesPerUserMax = 10_000
     static let permissionsPerRoleMax = 100_000
 
-    /// Active logins of all users; each takes about 250 bytes in memory and 100 in the store.
+    /// Active logins (issued tokens) of all users; each takes about 250 bytes in memory and 100 in the store.
     static let loginsMax = 200_000
     /// Keeps one user from evicting all other users' logins; Go clients log in once per stream.
     static let loginsPerUserMax = 10_000
-    /// The per-user limit for names longer than `shortNameBytesMax`, because each login holds a copy of the name.
+    /// Replaces `loginsPerUserMax` if a user's name exceeds `shortNameBytesMax`, because each login copies the name.
     static let loginsPerLongNameMax = 8
     static let shortNameBytesMax = 256
-    /// Each expired login deletes one row.
+    /// Bounds the work of one write batch, in which each expired login deletes one row.
     static let expiredLoginsPerBatchMax = 500
     /// The size of a SHA-256 digest.
     static let digestBytes = 32
@@ -26,30 +26,31 @@ package enum AuthLimits {
     package static let tokenBytesMax = 8192
     /// The size of an event loop's token cache, which is cleared when it is full.
     package static let tokensPerLoopMax = 4096
-    /// Limits the calls per loop that wait for another member's login to replicate, and the messages of each call.
+    /// Limits both the calls per event loop that wait for their login to be replicated here, and each call's messages.
     package static let waitingMessagesMax = 1024
-    /// The total size of the waiting messages of a loop; one message has at most 2 MiB.
+    /// The total size of those waiting messages per event loop; one message has at most 2 MiB.
     package static let waitingBytesMax = 16 << 20
     /// The overhead charged per waiting message, so that empty messages count against `waitingBytesMax`.
     package static let waitingMessageCost = 64
 
-    /// A login is renewed at most this often per lifetime, and lives one such interval longer so it never expires
-    /// early.
+    /// How often per token lifetime, at most, a member tells the leader that a token is in use.
+    ///
+    /// The leader keeps each login for one such interval longer, so that an unreported use cannot let it expire early.
     package static let renewalsPerLifetime: UInt64 = 8
 
     /// Passwords queued for hashing; at 60 ms each on one thread, the last waits for 4 s.
     package static let hashesWaitingMax = 64
-    /// Below this queue length, no host is refused.
+    /// While fewer hashes than this are queued, `hashesPerHostMax` does not apply.
     package static let hashesFreeMax = hashesWaitingMax / 2
-    /// The queued hashes allowed per host above `hashesFreeMax`, which leaves slots for other hosts.
+    /// The most queued hashes per client host once the queue reaches `hashesFreeMax`, so that other hosts get slots.
     package static let hashesPerHostMax = 8
-    /// Bytes per event loop of logins that wait for a hash; logins with the same password share one hash.
+    /// The memory per event loop for logins that wait for a password hash; identical logins share one hash.
     package static let loginsWaitingBytesMax = 64 << 20
-    /// The bytes allowed per password once `loginsWaitingBytesMax` is exceeded.
+    /// The memory that the logins waiting for one hash may always use, even beyond `loginsWaitingBytesMax`.
     package static let loginsWaitingShareBytes = loginsWaitingBytesMax / hashesWaitingMax
     /// The overhead charged per waiting login, in addition to its name and password.
     package static let waitingLoginCost = 1024
-    /// How often an event loop polls whether another loop has hashed the same password.
+    /// How often an event loop checks whether another loop has finished hashing the password that both need.
     package static let hashPollMilliseconds: UInt64 = 10
     /// Jobs queued for a worker thread, 1 KiB each: password hashes, and token signatures for successful logins.
     package static let computationsWaitingMax = 65_536

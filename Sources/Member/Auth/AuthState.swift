@@ -5,12 +5,11 @@
 package import Etcd
 package import Storage
 
-/// The auth tables at one revision; confined to one thread, because it caches grants.
+/// The auth tables at one revision; confined to one thread, because it caches permissions without a lock.
 package final class AuthState {
     /// The name of both the superuser and its role.
     package static let root = Array("root".utf8)
 
-    /// Whether authentication is enabled.
     package let isEnabled: Bool
     /// Counts changes of users, roles and permissions (A2).
     package let revision: UInt64
@@ -94,7 +93,7 @@ package final class AuthState {
         guard let user = user(name) else { return nil }
         let permissions = user.roles.flatMap { role($0)?.permissions ?? [] }
         let newGrant = Grant(isRoot: user.roles.contains(Self.root), permissions: permissions)
-        // Many users may share one large role, and each grant has a copy of its ranges.
+        // Bound the cache: many users may share one large role, and each user's grant copies that role's key ranges.
         if grantBytes > max(2 * byteCount, 1 << 20) { (grants, grantBytes) = ([:], 0) }
         grantBytes += permissions.reduce(0) { $0 + $1.byteCount }
         grants[name] = newGrant
@@ -114,8 +113,8 @@ package final class AuthState {
 
     /// Rejects a caller that is not a current user, and returns its current permissions.
     ///
-    /// Used for leases: etcd grants and renews them across auth changes, and a lock holder would lose its lock if a
-    /// renewal were refused.
+    /// Used for leases, where the auth revision is ignored, as in etcd. Otherwise any auth change could make a renewal
+    /// fail, and a lock holder would lose its lock.
     package func checkUser(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard let grant = grant(of: caller.name) else { throw .permissionDenied }
@@ -142,7 +141,7 @@ package final class AuthState {
     }
 }
 
-/// Identifies a state of the auth tables; it is stored in every `StateHeader`.
+/// Identifies a state of the auth tables by revision and enabled flag; it is stored in every `StateHeader`.
 package struct AuthMark: Equatable, Sendable {
     let rawValue: UInt64
 
@@ -169,6 +168,5 @@ package struct AuthMark: Equatable, Sendable {
 }
 
 extension AuthPermissionRow {
-    /// The estimated memory use of this row.
     var byteCount: Int { AuthState.rowBytes + key.count + rangeEnd.count }
 }

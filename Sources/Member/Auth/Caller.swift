@@ -8,7 +8,7 @@ package struct Credentials: Equatable, Sendable {
     package var token: String?
     /// The common name of the client's verified certificate, if certificate authentication is enabled.
     package var commonName: String?
-    /// A previously authenticated user; set only by this member, never by a client, to clean up on that user's behalf.
+    /// A user that this member acts as, without a token, to clean up after that user's call; clients cannot set it.
     package var formerUser: String?
 
     package init(token: String? = nil, commonName: String? = nil, formerUser: String? = nil) {
@@ -16,7 +16,7 @@ package struct Credentials: Equatable, Sendable {
     }
 }
 
-/// An authenticated user; a class, so that it adds only one word to a request.
+/// An authenticated user; it is a class so that a request needs only a pointer to hold it.
 package final class Caller: Sendable {
     /// The user's name, UTF-8.
     package let name: [UInt8]

@@ -59,7 +59,6 @@ package final class JWTKey: @unchecked Sendable {
     private let pointer: OpaquePointer?
     private let secret: [UInt8]
 
-    /// Creates an HMAC key.
     package init(secret: [UInt8], method: JWTMethod) {
         self.method = method
         self.secret = secret
@@ -179,7 +178,7 @@ package final class JWTKey: @unchecked Sendable {
             && EVP_PKEY_CTX_set_rsa_pss_saltlen(context, saltLength) == 1
     }
 
-    // RSA_PSS_SALTLEN_DIGEST and RSA_PSS_SALTLEN_AUTO.
+    // The values of OpenSSL's macros RSA_PSS_SALTLEN_DIGEST and RSA_PSS_SALTLEN_AUTO.
     private static let saltAsDigest: Int32 = -1
     private static let saltOfAnyLength: Int32 = -2
 

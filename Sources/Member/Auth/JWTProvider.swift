@@ -43,7 +43,6 @@ package final class JWTProvider: Sendable {
 
     package var canSign: Bool { keys().signing != nil }
 
-    /// The generation of the current keys.
     package var generation: UInt64 { keys().generation }
 
     /// Returns the encoded token; nil if there is no signing key or signing fails.
@@ -111,7 +110,6 @@ package final class JWTProvider: Sendable {
         var texts: [String: String] = [:]
         var numbers: [String: Double] = [:]
 
-        /// Returns nil if the bytes are not a JSON object.
         init?(_ bytes: [UInt8]) {
             do throws(JSONError) {
                 try read(bytes)

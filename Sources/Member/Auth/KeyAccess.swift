@@ -26,14 +26,14 @@ package struct KeyAccess {
         try read(request.bounds)
     }
 
-    /// - Parameter writeKeys: checks that all keys of a lease may be written.
+    /// - Parameter writeKeys: throws unless the caller may write every key attached to the given lease.
     func check(
         _ request: PutRequest, lease writeKeys: (Int64) throws(RequestFailure) -> Void
     ) throws(RequestFailure) {
         let bounds = KeyBounds(start: request.key, end: .single)
         try refusing { () throws(EtcdError) in
             try write(bounds)
-            // The response reveals the previous value.
+            // Returning the previous value reveals it, so that needs read permission too.
             if request.prevKV { try read(bounds) }
         }
         // Revoking a lease deletes all its keys, so a caller may attach keys only to leases that it may revoke.
@@ -45,7 +45,7 @@ package struct KeyAccess {
         if request.prevKV { try read(request.bounds) }
     }
 
-    /// Checks a transaction that holds only ranges (T4).
+    /// Checks a read-only transaction, whose operations are all range requests (T4).
     package func checkReads(_ txn: TxnRequest) throws(EtcdError) {
         for compare in txn.compare {
             try read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))

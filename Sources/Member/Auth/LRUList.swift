@@ -17,7 +17,6 @@ struct LRUList<Value> {
 
     var count: Int { entries.count }
 
-    /// The least recently set entry; nil if the list is empty.
     var first: (digest: [UInt8], value: Value)? {
         guard let firstDigest, let entry = entries[firstDigest] else { return nil }
         return (firstDigest, entry.value)

@@ -3,7 +3,7 @@
 // Source: Rules.md A4: a token expires a fixed time after its last use. Invariant: all logins have the same lifetime,
 // so the least recently used login expires first.
 
-/// All logins with their deadlines; on the leader only.
+/// All logins (issued tokens), keyed by the token's digest, with their deadlines; kept on the leader only.
 struct LoginClock {
     private struct Login {
         let user: [UInt8]
@@ -24,12 +24,12 @@ struct LoginClock {
 
     func count(of user: [UInt8]) -> Int { loginsByUser[user]?.count ?? 0 }
 
-    /// The earliest expiry; nil if there are no logins.
     var nextDeadline: Tick? { logins.first?.value.deadline }
 
     /// The login to evict before `user` gets another; nil if no limit is reached.
     ///
-    /// This is the user's least recently used login if the user is at its limit, and otherwise that of all users.
+    /// A user at its own limit loses its least recently used login. At the global limit, the least recently used login
+    /// of any user is evicted.
     func evictionCandidate(
         by user: [UInt8], userMax: Int = AuthLimits.loginsPerUserMax,
         max: Int = AuthLimits.loginsMax
@@ -57,7 +57,7 @@ struct LoginClock {
     mutating func keepDeadlines(of former: LoginClock) {
         let present = logins
         removeAll()
-        // Logins that `former` lacks have their full lifetime, so appending them last keeps the deadlines in order.
+        // Logins that `former` lacks still have their full lifetime, so adding them last keeps the deadlines sorted.
         for digest in former.logins.prefix() + present.prefix() where logins[digest] == nil {
             guard let login = present[digest] else { continue }
             set(digest, former.logins[digest] ?? login)

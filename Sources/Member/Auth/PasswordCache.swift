@@ -1,6 +1,6 @@
 // PasswordCache.swift: a cache of recently verified passwords, which makes repeated logins cheap.
 // Belongs here: what is cached, and for how long. Never here: checking a password hash (PasswordHash.swift).
-// Clients that log in on every call, as etcdctl does, must not cost one hash per call.
+// Without it, clients that log in on every call, as etcdctl does, would cost one slow bcrypt hash per call.
 //
 // An entry is a digest of the user, the stored hash and the password, keyed with a random secret of this process. It
 // cannot be looked up without the password, does not outlive the process, and no longer matches once the stored hash
@@ -13,7 +13,6 @@ package final class PasswordCache: Sendable {
     private struct State {
         /// The HMAC key; empty until the first event loop calls `begin`.
         var key: [UInt8] = []
-        /// The expiry time of each cached digest.
         var expiries = LRUList<Tick>()
     }
 

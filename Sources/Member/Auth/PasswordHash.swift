@@ -30,7 +30,7 @@ package enum PasswordHash {
         return Array("$2a$".utf8) + hash[versionLength...]
     }
 
-    /// A hash of no known password, which takes as long to compare with as a real hash.
+    /// A hash that matches no known password; checking an unknown user against it takes as long as a real check.
     package static func dummy(cost: Int) -> [UInt8] {
         Array("$2a$\(digits(cost))$8KzaNdKIMyOkASCH4QvSKuEMIY7Jc3vcHDuSJvXLii1rvBNgz60a6".utf8)
     }
@@ -38,7 +38,7 @@ package enum PasswordHash {
     private static func digits(_ cost: Int) -> String { cost < 10 ? "0\(cost)" : "\(cost)" }
 
     package static func matches(_ password: [UInt8], _ hash: [UInt8]) -> Bool {
-        // libcrypt truncates at a NUL, so a different password could match.
+        // Reject NUL bytes: libcrypt ignores everything after one, so a different password could match.
         guard isHash(hash), !password.contains(0) else { return false }
         // libcrypt's "2a" differs from Go's for some non-ASCII passwords, while its "2b" matches Go.
         let setting = Array("$2b$".utf8) + hash[versionLength...]
@@ -50,7 +50,6 @@ package enum PasswordHash {
         return difference == 0 && found.count == hash.count
     }
 
-    /// Whether `text` is a well-formed bcrypt hash.
     package static func isHash(_ text: [UInt8]) -> Bool {
         guard text.count == length, text[0] == UInt8(ascii: "$"), text[1] == UInt8(ascii: "2"),
             [UInt8(ascii: "a"), UInt8(ascii: "b"), UInt8(ascii: "y")].contains(text[2]),

@@ -8,7 +8,6 @@ internal import COpenSSL
 package enum SecretDigest {
     package static let byteCount = 32
 
-    /// Returns the HMAC-SHA-256 of `message`.
     package static func of(_ message: [UInt8], key: [UInt8]) -> [UInt8] {
         var digest = [UInt8](repeating: 0, count: byteCount)
         let result = HMAC(
