@@ -21,9 +21,9 @@ enum SQLiteLibrary {
 public final class Connection {
     /// The raw handle, for calls that have no wrapper here.
     package let handle: OpaquePointer
-    /// The connection's reader slot in the page store; nil for an ordinary SQLite file.
+    /// The page store's record of this connection, which holds its counters and flags; nil for an ordinary SQLite file.
     var slot: UnsafeMutablePointer<ReaderSlot>?
-    /// Created on first use and shared by all statements of the connection.
+    /// Lets an UPDATE report its row's previous values; created on first use and shared by all statements.
     private(set) lazy var formerRow = FormerRow(handle: handle)
 
     /// Opens `path` through the named VFS, or through SQLite's default VFS if `vfs` is nil.
@@ -57,7 +57,7 @@ public final class Connection {
 
     /// Whether the writer has exceeded its time budget and should stop early; stays set until the owner resets it.
     ///
-    /// Counting rows and pages misses some costs: very long keys can make a lookup a thousand times slower.
+    /// Limits on the number of rows and pages are not enough, as very long keys can make a lookup 1,000 times slower.
     public var isOverdue: Bool {
         get { slot?.pointee.isOverdue ?? false }
         set { slot?.pointee.isOverdue = newValue }
@@ -92,16 +92,16 @@ public final class Connection {
         Statement(sql, on: self)
     }
 
-    /// The single integer of a query, or nil if it has no row or the column is NULL.
+    /// Runs a query and returns the integer in its first column; nil if there is no row or the column is NULL.
     public func integer(_ sql: String) throws(StorageError) -> Int64? {
         let statement = statement(sql)
         guard try statement.step(), !statement.isNull(0) else { return nil }
         return statement.integer(0)
     }
 
-    /// A closure that interrupts running statements, and any that start before those finish; a no-op when idle.
+    /// A closure that interrupts the running statements; any thread may call it while the connection is open.
     ///
-    /// Any thread may call it while the connection is open.
+    /// Statements that start before those have stopped are interrupted too. If none is running, the call has no effect.
     public var interrupter: @Sendable () -> Void {
         let address = UInt(bitPattern: handle)
         return { sqlite3_interrupt(OpaquePointer(bitPattern: address)) }

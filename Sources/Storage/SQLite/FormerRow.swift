@@ -7,7 +7,8 @@ internal import CSQLite
 
 /// The integers captured by the last call of the SQL function `noting`; confined to its connection's thread.
 ///
-/// `noting(value, a, b, c, d)` returns `value` and captures the integers a to d.
+/// `noting(value, a, b, c, d)` returns `value` and captures the integers a to d. For example, `SET rev = noting(?, rev,
+/// crev, ver, lease)` assigns a new `rev` and captures what the four columns held before.
 final class FormerRow {
     typealias Numbers = (Int64, Int64, Int64, Int64)
 

@@ -1,12 +1,12 @@
 // MemoryAllowance.swift: limits the memory that SQLite may allocate for one task.
 // Belongs here: counting a thread's allocations, and refusing the excess. Never here: the size of the limit (Query/).
-// Source: sqlite.org/c3ref/mem_methods.html. SQLite's own limit is process-wide and takes a lock for each allocation. A
-// refused allocation fails the statement with SQLITE_NOMEM and leaves the connection usable.
+// Source: sqlite.org/c3ref/mem_methods.html. SQLite's own limit is not used, because it is process-wide and takes a
+// lock for each allocation. A refused allocation fails the statement with SQLITE_NOMEM; the connection stays usable.
 
 internal import CSQLite
 internal import Glibc
 
-/// The remaining memory budget of one SQLite task, which may move between threads.
+/// The remaining memory budget of one task, such as a query; the task may move between threads.
 ///
 /// Only one thread at a time may use it. Allocations outside `use` are not counted.
 package final class MemoryAllowance {

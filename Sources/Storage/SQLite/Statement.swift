@@ -13,7 +13,6 @@ internal import CSQLite
 /// Column bytes are valid until the next `step` or `reset`.
 public final class Statement {
     private let sql: String
-    /// Nil until the statement is prepared.
     private var handle: OpaquePointer?
     /// An error from preparing or binding, which `step` and `run` throw.
     private var deferredError: StorageError?
@@ -37,7 +36,8 @@ public final class Statement {
     @inline(__always)
     private var prepared: OpaquePointer? { handle ?? prepare() }
 
-    // Never retry: parameters are bound before the first step, and would be missing if a later attempt succeeded.
+    // A failed attempt is never retried. The `bind` calls since then did nothing, so a statement that was prepared by a
+    // later attempt would run without those parameters.
     private func prepare() -> OpaquePointer? {
         guard deferredError == nil else { return nil }
         let code = sqlite3_prepare_v3(
@@ -99,7 +99,7 @@ public final class Statement {
         if code != SQLITE_OK { failBind(index, code) }
     }
 
-    /// Defers an out-of-memory error to `step`, so that exceeding a `MemoryAllowance` fails the task, not the process.
+    /// Saves an out-of-memory error for `step` to throw: exceeding a `MemoryAllowance` must not crash the process.
     private func failBind(_ index: Int32, _ code: Int32) {
         precondition(code == SQLITE_NOMEM, "bind \(index): result \(code)")
         deferredError = connection.failure(code, during: sql)
@@ -138,8 +138,8 @@ public final class Statement {
     @inline(__always)
     func takeWork() -> Int {
         guard let handle else { return 0 }
-        // Do not reset the counter: it also triggers the progress handler, which short statements would then never
-        // reach.
+        // Take the difference instead of resetting the counter. SQLite calls the progress handler each time this
+        // counter has grown by a set amount, so with resets it would never call the handler for short statements.
         let steps = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0)
         defer { countedSteps = steps }
         return Int(UInt32(bitPattern: steps &- countedSteps))

@@ -3,14 +3,16 @@
 // writing the pages (Pages/PageStore+Scrub.swift).
 // Source: Docs.docc/Pages.md, "Scrub and repair". Invariant: a page is written only if it has the expected checksum.
 
-/// Processes another member's response to a `PageRequest`; confined to one thread at a time.
+/// Repairs pages from another member's response to a `PageRequest`; confined to one thread at a time.
+///
+/// Pass the chunks to `take`, pass the log entries that `missingEntries` names to `replay`, then call `finish`.
 public final class PageRepair {
     /// A received page that is older than the version that the file should hold.
     private struct OutdatedCopy {
         var image: PageImage
         /// The index of the entry that produced the version that the file should hold.
         var targetIndex: UInt64
-        /// Whether a replayed entry truncated the page; an entry that adds it back starts from zeros.
+        /// Whether a replayed entry shrank the database to end before this page; if it returns, it starts as zeros.
         var isCut = false
     }
 
@@ -20,7 +22,7 @@ public final class PageRepair {
     private var current: [PageImage] = []
     private var outdated: [OutdatedCopy] = []
     private var buffer = EntryBuffer()
-    /// The target for diffs of pages that are not being repaired.
+    /// A dummy page that receives the diffs of all other pages, because applying a diff is the way to read past it.
     private var scratch = [UInt8](repeating: 0, count: PageLimits.pageBytes)
 
     /// Prepares to receive the response to `request`, which was made for `store`.
@@ -54,8 +56,8 @@ public final class PageRepair {
 
     /// The range of log entries that `replay` needs to update outdated copies; nil if there are none to replay.
     ///
-    /// - Parameter first: the first index in the local log. An older copy may still be usable, because the entries
-    ///   between it and `first` may not have changed the page.
+    /// - Parameter first: the first index in the local log. The range never starts before it. A copy that is older than
+    ///   that can still be repaired if the entries that are no longer in the log did not change its page.
     public func missingEntries(logBeginsAt first: UInt64) -> ClosedRange<UInt64>? {
         guard let last = outdated.map(\.targetIndex).max(), first <= last else { return nil }
         return max(first, outdated.reduce(last) { min($0, $1.image.index + 1) })...last

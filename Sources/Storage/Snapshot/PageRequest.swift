@@ -1,13 +1,13 @@
 // PageRequest.swift: a request to another member for copies of corrupt pages.
 // Belongs here: the request, its encoding, and the response's chunks. Never here: repair (PageRepair.swift), transport.
-// Pages are requested by log index, because a page at a given index is identical on every member. A member that lags or
-// has corrupt pages of its own can therefore still help. Integers are little-endian.
+// Pages are requested by log index, because a page at a given index is identical on every member. Even a member that
+// lags or has other corrupt pages can therefore supply copies. Integers are little-endian.
 
 /// A list of requested pages, each identified by its number and by the entry that last changed it.
 public struct PageRequest: Equatable, Sendable {
     struct Item: Equatable, Sendable {
         var page: UInt32
-        /// The index of the entry that last changed the page; older versions are accepted too.
+        /// The index of the entry that last changed the page; a peer that lacks this version may send an older one.
         var index: UInt64
     }
 
@@ -21,7 +21,7 @@ public struct PageRequest: Equatable, Sendable {
         self.items = items
     }
 
-    /// Whether the request is empty, so that no page can be repaired individually.
+    /// Whether the request lists no pages, which means that none of the corrupt pages can be repaired this way.
     public var isEmpty: Bool { items.isEmpty }
 
     /// Encodes the request for the wire.
@@ -94,7 +94,7 @@ public struct PageCopies {
         do throws(StorageError) {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
-            // Skip the page: local corruption is recorded where it is detected, and is not the requester's problem.
+            // Omit a page that cannot be read here. The store has already recorded that corruption for its own repair.
             if error.isTransient { throw error }
             return nil
         }
@@ -104,8 +104,8 @@ public struct PageCopies {
 extension PageStore {
     /// Builds the request for repairing corrupt pages of the file from another member; any thread.
     ///
-    /// Omits pages that an interrupted checkpoint may have torn, and pages with versions in memory: the corrupt copy
-    /// may be such a version, which only a restart discards.
+    /// Omits pages that an interrupted checkpoint may have torn. Also omits pages that have versions in memory: the
+    /// corruption may be in one of those, so rewriting the file would not help, and only a restart discards them.
     /// - Parameter corruptPages: pages that were found corrupt, in any order.
     public func request(for corruptPages: [UInt32]) -> PageRequest {
         withLock { shared in

@@ -1,13 +1,14 @@
 // PageStore+NeighborScan.swift: finds corrupt pages near known ones, so that one snapshot repairs them all.
 // Belongs here: the scan's order and extent. Never here: verifying a page (Pages/PageStore+Scrub.swift), time limits.
-// Disks fail in contiguous regions, but readers find one bad page at a time, and each snapshot repair needs a restart.
+// Disks fail in contiguous regions, but readers find one bad page at a time. Installing a snapshot needs a restart, so
+// without this scan a member could restart once for each bad page.
 
 extension PageStore {
     /// Scans around known corrupt pages for more corruption; any thread.
     ///
-    /// Scans 256 pages on each side of each known page, and likewise around each new mismatch. Inconclusive mismatches
-    /// extend the scan but are not returned: most have a newer version in memory, which a snapshot includes anyway, and
-    /// the next scan finds the rest.
+    /// Scans 256 pages on each side of each known page, and likewise around each new checksum mismatch. A mismatch is
+    /// inconclusive if a checkpoint is writing the page or will rewrite it. Such pages extend the scan but are not
+    /// returned. Most of them changed recently, so a snapshot includes them anyway, and the next scan finds the rest.
     /// - Parameters:
     ///   - known: pages that were found corrupt, in any order.
     ///   - mayContinue: called before each 64 KiB read; returning false stops the scan with the results so far.
@@ -29,13 +30,13 @@ extension PageStore {
     }
 }
 
-/// The queue of page runs to scan, numbered from 0; each is scanned once, nearest first.
+/// The queue of runs (groups of consecutive pages, numbered from 0) to scan; each is scanned once, nearest first.
 private struct NeighborRuns {
-    /// Kept small, because a disk may take seconds for each unreadable page.
+    /// The pages in a run; few, because a run cannot be interrupted and a disk may take seconds per unreadable page.
     static let runPages = 16
     /// Runs to scan on each side of a corrupt run: 256 pages.
     private static let runsEachSide = 16
-    /// The total number of runs to scan, 256 MiB; needed because corrupt pages may be scattered over a large file.
+    /// Limits a scan to 256 MiB; otherwise widely scattered corrupt pages could extend it over the whole file.
     private static let runsMax = 4096
 
     private let runs: Range<Int>

@@ -4,7 +4,8 @@
 
 /// Which pages a receiver has, and as of which log index.
 ///
-/// A page must be sent if it was last changed after the index of its segment.
+/// The page numbers are divided into segments, each with a log index. The sender sends the pages that changed after
+/// their segment's index. An interrupted transfer adds a segment, because the pages that it covered are newer.
 public struct SnapshotBaseline: Equatable, Sendable {
     /// A range of pages that the receiver has as of the same log index.
     public struct Segment: Equatable, Sendable {
@@ -50,7 +51,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
         guard addWanted(wanted) else { return nil }
     }
 
-    /// The newest index of any segment; a snapshot of an older state cannot be applied to this baseline.
+    /// The highest log index of any segment; the sender's state must be at least this new.
     public var newestIndex: UInt64 { segments.reduce(0) { max($0, $1.index) } }
 
     /// Records that the pages through `page` are now as of `index`, which must be at least `newestIndex`.
@@ -155,8 +156,9 @@ struct SnapshotSelection {
 extension PageStore {
     /// The baseline that describes this store's database file to a snapshot sender; any thread.
     ///
-    /// A running, interrupted or failed checkpoint is harmless. It touches only pages that changed after the baseline's
-    /// index, and any snapshot at least as new as that checkpoint includes them. Installation rejects older snapshots.
+    /// The baseline is valid even if a checkpoint is running, was interrupted or failed. Such a checkpoint writes only
+    /// pages that changed after the baseline's index, so a snapshot at least as new as the checkpoint replaces them
+    /// all. An older snapshot is rejected at installation.
     /// - Parameter corrupt: pages that `scrub` or a reader found corrupt.
     /// - Returns: nil if there are too many corrupt pages, in which case a full snapshot is needed.
     public func snapshotBaseline(corrupt: [UInt32] = []) -> SnapshotBaseline? {

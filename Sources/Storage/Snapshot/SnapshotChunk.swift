@@ -11,7 +11,7 @@ struct SnapshotPageHeader: Equatable {
     var page: UInt32
     /// The index of the entry that last changed the page.
     var index: UInt64
-    /// The `PageHash` of the page.
+    /// The page's checksum, computed by `PageHash`.
     var hash: UInt64
 }
 

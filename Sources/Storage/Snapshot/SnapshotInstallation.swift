@@ -1,7 +1,8 @@
 // SnapshotInstallation.swift: installs a fully received snapshot as the database at process startup.
 // Belongs here: the checks, and the order of writes and syncs. Never here: receiving (SnapshotStaging.swift).
-// Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Invariants: nothing is written before
-// the whole snapshot is verified; the manifest is removed last, so that an interrupted installation is repeated.
+// Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Received pages are "staged" in a
+// separate folder, whose manifest file says whether all have arrived. Invariants: nothing is written before the whole
+// snapshot is verified. The manifest is removed last, so that an interrupted installation is repeated.
 
 /// The outcome of trying to install a snapshot at startup.
 public enum SnapshotInstallation: Equatable, Sendable {
@@ -59,7 +60,7 @@ extension SnapshotStaging {
         return .installed(manifest.state)
     }
 
-    /// Whether staged pages are obsolete, because they have no manifest or the database has caught up through the log.
+    /// Whether the staged pages are obsolete: they have no manifest, or the database has since reached their index.
     private static func isLeftover(
         _ manifest: SnapshotManifest?, _ disk: any Disk, _ directory: String
     ) throws(StorageError) -> Bool {
@@ -100,7 +101,7 @@ private struct SnapshotInstall {
     private let database: any DiskFile
     private let side: SideFile
     private let meta: MetaFile
-    /// The state of the existing database file, or nil if `db.meta` has no valid slot.
+    /// The state of the existing database file, or nil if `db.meta`, which records it, holds no valid state.
     private let found: StoreState?
     private let stagedFile: any DiskFile
     /// Nil if the staged pages fail verification.
@@ -130,8 +131,9 @@ private struct SnapshotInstall {
 
     /// The reason why the snapshot must not be installed, or nil if it can be.
     ///
-    /// A complete or partial checkpoint may have advanced the file since the transfer began. That is harmless up to the
-    /// snapshot's index; a later checkpoint has written changes that the snapshot would not overwrite.
+    /// A checkpoint may have written to the database file since the transfer began. If its index is at most the
+    /// snapshot's, the snapshot overwrites all that it wrote. If its index is higher, some of its changes would remain
+    /// in the installed database, so the snapshot is rejected, even if that checkpoint never finished.
     func rejectionReason(_ log: RecoveredLog) throws(StorageError) -> String? {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return nil }
@@ -176,7 +178,7 @@ private struct SnapshotInstall {
             guard try disk.freeBytes(directory) >= growth else { throw .full(path: directory) }
         }
         if found == nil {
-            // Mark the store as empty until installation completes, and preallocate both meta slots.
+            // Mark the store as empty until installation completes. Writing twice allocates both slots of `db.meta`.
             try meta.store(.empty)
             try meta.store(.empty)
         }
@@ -201,7 +203,7 @@ private struct SnapshotInstall {
         try side.truncate(pageCount: manifest.state.pageCount)
     }
 
-    /// Durably writes the staged pages in a range and their `db.pages` entries, combining consecutive pages.
+    /// Durably writes the staged pages in a range to `db`, and their checksums to `db.pages`, in contiguous runs.
     private func writePages(_ pages: Range<UInt32>) throws(StorageError) {
         guard let staged else { preconditionFailure("installing what was not read back") }
         let records = StagedRecords(capacity: 1)

@@ -1,7 +1,7 @@
 // SnapshotManifest.swift: a small file that records the progress of an incoming snapshot.
 // Belongs here: the encoding, atomic replacement. Never here: pages (StagedPages.swift).
 // Source of the layout: Docs.docc/Pages.md, "incoming". Integers are little-endian.
-// Invariant: the staged pages that a manifest counts are synced before the manifest is written.
+// Received pages are "staged" in the file `pages`. Invariant: they are synced before a manifest that counts them.
 
 internal import CChecksum
 
@@ -16,17 +16,17 @@ struct SnapshotManifest: Equatable {
     var isComplete: Bool
     /// The state of the local database file when the transfer began; `empty` if no local pages are reused.
     var base: StoreState
-    /// The sender's state in the latest attempt.
+    /// The state of the sender's database in the latest attempt at the transfer.
     var state: StoreState
     /// The number of valid records in the file `pages`.
     var records: UInt32
-    /// The baseline to send in order to resume the transfer.
+    /// The pages that this member already has; sent to the sender to resume the transfer.
     var baseline: SnapshotBaseline
 
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(Self.magic)
-        // Storing the format here makes a release ignore snapshots in a format that it does not support.
+        // The database format is stored so that a release that does not support it ignores the snapshot.
         bytes.append(state.header.format.version)
         bytes.append(isComplete ? Self.completeFlag : 0)
         bytes.append(UInt16(0))
@@ -50,7 +50,6 @@ struct SnapshotManifest: Equatable {
         self.baseline = baseline
     }
 
-    /// Decodes a manifest; nil if the bytes are malformed.
     init?(_ bytes: [UInt8]) {
         let read = bytes.withUnsafeBytes { all -> SnapshotManifest? in
             guard let start = all.baseAddress, all.count > 4 else { return nil }

@@ -3,9 +3,9 @@
 // Source: Docs.docc/Pages.md, "Snapshots between members". Invariant: in a pinned state, the index of each page's last
 // change is fixed, so counting and sending select the same pages.
 
-/// Reads a pinned state for one receiver; confined to one thread at a time.
+/// Reads one committed state for one receiver; confined to one thread at a time.
 ///
-/// The pin, and the page versions that it retains in memory, last as long as this object; see `isTooOld`.
+/// The state is pinned while this object lives: the store keeps its pages in memory if they change (see `isTooOld`).
 public final class SnapshotSource {
     private let store: PageStore
     private let slot: UnsafeMutablePointer<ReaderSlot>
@@ -49,7 +49,7 @@ public final class SnapshotSource {
         {
             let page = nextPage
             nextPage += 1
-            // Refresh the epoch, so that a long scan over unchanged pages does not delay freeing retired buffers.
+            // The store cannot free page buffers while a reader stays entered, so enter again during a long scan.
             if page % Self.pagesPerEpoch == 0 { store.readers.enter(slot) }
             let index = store.lastChange(of: page, at: state.index)
             guard selection.needs(page, changedAt: index) else { continue }
@@ -62,8 +62,8 @@ public final class SnapshotSource {
 
     /// Whether this pin retains too many page versions in memory.
     ///
-    /// True once a checkpoint has passed the pinned state and all versions together exceed `overlayBytesMax`. The
-    /// caller should then drop this source; the receiver resumes with a newer state.
+    /// True once a checkpoint is newer than the pinned state and the store's page versions exceed `overlayBytesMax`
+    /// bytes. The caller should then drop this source; the receiver resumes the transfer with a newer state.
     public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
         store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
@@ -115,13 +115,13 @@ extension PageStore {
         while true {
             if let version = slot.pointee.version(at: index) { return version.index }
             let base = slot.pointee.base.index
-            // Recheck the chain, as `copy` does: a checkpoint links the old image there before it updates `base.index`.
+            // A checkpoint may have overwritten the page between the two reads above. It adds the old contents to the
+            // page's in-memory versions before it updates `base.index`, so looking at them again detects that race.
             if slot.pointee.version(at: index) == nil { return base }
         }
     }
 
-    /// Copies a page as of `index` and returns its hash, verifying even in-memory pages so that corruption cannot
-    /// spread.
+    /// Copies a page as of `index` and returns its hash, checking even pages from memory so as not to send corruption.
     ///
     /// Has the same preconditions as `lastChange`; `output` must hold a page and be 8-byte aligned.
     func copyChecked(

@@ -7,8 +7,9 @@
 
 /// A partly received snapshot in the data directory's `incoming` folder; confined to one thread at a time.
 ///
-/// The database is not modified and keeps serving. Received pages survive a broken connection or a restart; the
-/// transfer then resumes from `baseline`, with the sender's state at that time.
+/// The database is not modified and keeps serving. Only pages that differ are sent; the others are reused from the
+/// local database file. A transfer can take several attempts, because received ("staged") pages survive a broken
+/// connection or a restart. Each attempt resumes from `baseline`, with the state that the sender has at that time.
 public final class SnapshotStaging {
     /// The folder's name within the data directory.
     public static let folderName = "incoming"
@@ -21,7 +22,7 @@ public final class SnapshotStaging {
     private var base: StoreState
     /// The newest state that any staged or reused page belongs to; attempts with an older state are refused.
     private var newest: StoreState
-    /// The baseline before the current attempt.
+    /// The pages that this member had before the current attempt.
     private var previousBaseline: SnapshotBaseline
     /// The sender's state in the current attempt; nil between attempts.
     private var attempt: StoreState?
@@ -54,8 +55,8 @@ public final class SnapshotStaging {
     /// - Parameters:
     ///   - disk: the file system.
     ///   - directory: the directory that holds `db`, `db.pages` and `db.meta`.
-    ///   - base: `PageStore.checkpointState`, or `StoreState.empty` if the database file cannot be trusted, for example
-    ///     because it could not be opened or `finish` found an inconsistency.
+    ///   - base: the state of the local database file (`PageStore.checkpointState`). Pass `StoreState.empty` if the
+    ///     file cannot be trusted, for example because it could not be opened or `finish` found an inconsistency.
     ///   - corrupt: pages of the database file that were found corrupt.
     /// - Throws: `disk`.
     public static func open(
@@ -118,7 +119,7 @@ public final class SnapshotStaging {
         return true
     }
 
-    /// The baseline to give a sender, so that it sends only the missing pages.
+    /// Describes the pages that this member already has, so that a sender sends only the missing ones.
     public var baseline: SnapshotBaseline {
         var baseline = previousBaseline
         if let attempt, lastPage > 0 {
@@ -130,8 +131,9 @@ public final class SnapshotStaging {
 
     /// Begins an attempt; the chunks that follow must hold pages of the sender's `state`, in ascending order.
     ///
-    /// - Throws: `busy` if newer pages are already here, so that another sender is needed. `disk` after a permanent
-    ///   failure, or if the staged pages and the grown database would not fit; the latter drops all staged pages.
+    /// - Throws: `busy` if this member already has pages newer than `state`, so that another sender is needed. `disk`
+    ///   after an earlier permanent disk error. Also `disk` if there is no space for the snapshot and the database's
+    ///   growth, in which case all staged pages are dropped.
     public func begin(_ state: StoreState) throws(StorageError) {
         endAttempt()
         if let failure { throw failure }
@@ -150,7 +152,9 @@ public final class SnapshotStaging {
         pages.reserve(pageCount: state.pageCount)
     }
 
-    /// Drops all staged pages and throws unless the disk has space for the database's growth to `state` plus `bytes`.
+    /// Checks that there is disk space for the database to grow to `state`, plus `bytes`.
+    ///
+    /// If there is not, drops all staged pages and throws.
     private func checkSpace(
         for state: StoreState, reserving bytes: UInt64
     ) throws(StorageError) {
@@ -183,9 +187,9 @@ public final class SnapshotStaging {
     /// Stages a chunk, and saves progress every 16 MiB.
     ///
     /// An error ends the attempt; the next attempt resumes from `baseline`.
-    /// - Throws: `corrupt` if the chunk is malformed or out of order. `busy` if no attempt is active, or if too many
-    ///   pages were resent, which drops all staged pages and forces a full transfer. `disk`, which is permanent unless
-    ///   the disk is full.
+    /// - Throws: `corrupt` if the chunk is malformed or out of order. `busy` if no attempt is active. Also `busy` if
+    ///   repeated attempts resent too many pages; all staged pages are then dropped and the next attempt is a full
+    ///   transfer. `disk`, which is permanent unless the disk is full.
     public func add(_ chunk: [UInt8]) throws(StorageError) {
         let state = try current()
         do throws(StorageError) {
@@ -256,7 +260,7 @@ public final class SnapshotStaging {
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {
-            // The manifest is replaced atomically, so either the old or the new version is intact.
+            // Unlike a failed sync above, a full disk is not permanent here: the old or the new manifest is intact.
             throw latch(error)
         }
         unsavedBytes = 0
@@ -271,10 +275,11 @@ public final class SnapshotStaging {
     /// Verifies the snapshot after the sender's last chunk, and marks it for installation at the next startup.
     ///
     /// - Returns: the state of the database after installation.
-    /// - Throws: `corrupt` if the staged and local pages do not add up to the sender's database, which drops all staged
-    ///   pages and forces a full transfer. `busy` if no attempt is active, or if the local file is now newer than the
-    ///   snapshot, which is then dropped. `disk`, which is permanent unless the disk is full; the snapshot is also
-    ///   dropped if the database has no space to grow.
+    /// - Throws:
+    ///   - `corrupt` if the staged and local pages do not add up to the sender's database. The snapshot is dropped, and
+    ///     the next attempt is a full transfer.
+    ///   - `busy` if no attempt is active, or if the local file is now newer than the snapshot, which is then dropped.
+    ///   - `disk`, permanent unless the disk is full. If the database has no space to grow, the snapshot is dropped.
     public func finish() throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {
@@ -323,7 +328,7 @@ public final class SnapshotStaging {
 extension SnapshotManifest {
     /// Whether the transfer can be resumed when the database file is at state `local`.
     ///
-    /// It cannot if the file is older than or differs from `base`, or has caught up with the staged snapshot.
+    /// The file must be at `base` or past it, since its pages are reused, and must still be older than the snapshot.
     fileprivate func isUseful(for local: StoreState) -> Bool {
         guard base.index <= local.index, base.index < local.index || base == local || base == .empty
         else { return false }
@@ -332,7 +337,6 @@ extension SnapshotManifest {
 }
 
 extension SnapshotBaseline {
-    /// A copy with more pages added to `wanted`; nil if that exceeds the limit.
     fileprivate func addingWanted(_ more: [UInt32]) -> SnapshotBaseline? {
         var baseline = self
         return baseline.addWanted(more) ? baseline : nil

@@ -1,7 +1,7 @@
 // SnapshotVerifier.swift: checks that staged pages and reused local pages together form the sender's database.
 // Belongs here: combining page hashes. Never here: reading pages, acting on the outcome.
-// Source: Docs.docc/Pages.md, "Snapshots between members": pages that were not sent have not changed since the
-// baseline's index, even if a checkpoint has advanced the local file meanwhile.
+// Source: Docs.docc/Pages.md, "Snapshots between members". Staged pages are those received from the sender. It omits
+// only pages that have not changed since `base`, so their local copies stay valid even if a checkpoint runs meanwhile.
 
 /// Verifies a snapshot before it is marked complete, and again before it is installed.
 struct SnapshotVerifier {
@@ -19,7 +19,7 @@ struct SnapshotVerifier {
     /// The sender's state.
     let state: StoreState
 
-    /// Combines the hashes of all staged and reused pages, and compares the result with the sender's database hash.
+    /// XORs the hashes of all staged and reused pages, which must yield the sender's database hash.
     func verify(_ staged: StagedPages) throws(StorageError) -> Outcome {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return .complete }

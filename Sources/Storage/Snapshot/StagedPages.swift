@@ -1,11 +1,11 @@
 // StagedPages.swift: the append-only file of received snapshot pages, and its in-memory index.
 // Belongs here: records and their lookup table. Never here: the progress of the transfer (SnapshotStaging.swift).
 // Source of the layout: Docs.docc/Pages.md, "incoming". If a page was received twice, the later record wins.
-// The index takes 12 bytes per database page, about a third of the size of the page table.
+// The index takes 12 bytes per database page, about a third of what the page store's own table of pages takes.
 
 internal import CChecksum
 
-/// The file `incoming/pages`; confined to its owner's thread.
+/// The file `incoming/pages`, with one record for each received ("staged") page; confined to its owner's thread.
 final class StagedPages {
     static let headerBytes = 24
     static let recordBytes = headerBytes + PageLimits.pageBytes
@@ -63,7 +63,7 @@ final class StagedPages {
         return hashes[position]
     }
 
-    /// Appends records; if the write fails, none of them is registered.
+    /// Appends encoded records to the file and the index; if the write fails, the index is unchanged.
     func append(_ records: [UInt8], _ headers: [SnapshotPageHeader]) throws(DiskError) {
         try file.write(records, at: UInt64(count) * UInt64(Self.recordBytes))
         for header in headers { register(header) }
@@ -94,7 +94,6 @@ final class StagedPages {
         return header
     }
 
-    /// Appends the bytes of one record.
     static func encode(
         _ header: SnapshotPageHeader, _ page: UnsafeRawPointer, to bytes: inout [UInt8]
     ) {

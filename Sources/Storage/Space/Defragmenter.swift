@@ -1,14 +1,13 @@
 // Defragmenter.swift: consolidates the rows of half-empty pages, in small steps.
 // Belongs here: which rows move. Never here: scheduling and pacing (Member/Background).
-// Source: sqlite.org/fileformat2.html, 1.6 (how much of a row is stored on its B-tree page). Measured with 256-byte
-// rows, 40% deleted at random: 97% of the pages were still in use, and 62% after a pass; the optimum is 59%.
+// Source: sqlite.org/fileformat2.html, 1.6 (how much of a row is stored on its B-tree page). In a test that deleted 40%
+// of 256-byte rows at random, 97% of the pages stayed in use. One pass cut that to 62%; the optimum is 59%.
 
-/// Deletes rows of the key tables and reinserts them unchanged, inside the writer's open transaction; confined to the
-/// replica loop.
+/// Frees pages by deleting rows of the key-value tables and reinserting them unchanged; confined to the replica loop.
 ///
-/// SQLite merges a page with its neighbors only once two thirds of it are free, and nothing is ever inserted between
-/// old revisions, so compacting small values may free almost no pages. When rows are reinserted, SQLite fills each page
-/// before it starts the next. Full pages are only read.
+/// Compaction of small values may free almost no pages: SQLite merges a page with its neighbors only once two thirds of
+/// it are free, and new rows never fill the gaps between old revisions. Reinserting helps, because SQLite fills each
+/// page before it starts the next. Pages that are already full are left alone. All work joins the writer's transaction.
 public final class Defragmenter {
     /// The progress of one scan over the key tables, which `step` advances.
     public struct Pass {
@@ -35,7 +34,7 @@ public final class Defragmenter {
         let start: Value
         /// The maximum size of a row that needs no overflow pages.
         let inlineRowBytesMax: Int
-        /// Whether `sizes` also reads the overflow pages of long rows.
+        /// Whether the `sizes` query reads the overflow pages of long rows, which then count as page visits.
         let readsLongRows: Bool
         let columnCount: Int32
         /// Selects the key and estimated stored size of each row, starting at a given key.
@@ -49,7 +48,7 @@ public final class Defragmenter {
 
     /// A sequence of pages that are adjacent in key order.
     private struct Run {
-        /// The keys of the rows that can be moved.
+        /// The keys of the rows that can be moved (deleted and reinserted): those without overflow pages.
         var keys: [Value] = []
         /// The first key after the run; nil at the end of the table.
         var next: Value?
@@ -76,7 +75,7 @@ public final class Defragmenter {
         }
     }
 
-    /// Rows are moved only if that frees at least one page in this many; each freed byte costs 2 to 6 bytes of log.
+    /// Rows move only if that frees at least 1/8 of their pages, as each freed byte costs 2 to 6 bytes of Raft log.
     public static let minGainDivisor = 8
     private static let pagesPerRun = 16
     /// The bytes of a page that are available for rows.
@@ -86,7 +85,7 @@ public final class Defragmenter {
     private static let overflowPageBytes = PageLimits.pageBytes - 4
     /// The possible error of a row size estimate, in bytes.
     private static let sizeTolerance = 32
-    /// Cost ratios: one key change takes as long as reading 4 rows, and writing one page as long as 16 key changes.
+    /// Ratios that express work in key changes (such as puts): reading 4 rows costs one, and writing a page costs 16.
     private static let rowsPerChange = 4
     private static let changesPerPage = 16
 
@@ -132,7 +131,8 @@ public final class Defragmenter {
     /// Advances an unfinished pass; returns whether work remains.
     ///
     /// - Parameters:
-    ///   - limit: the time budget, in key changes; the step may exceed it by one run of 16 pages.
+    ///   - limit: the work allowed, as the number of key changes (such as puts) that would take equally long. The step
+    ///     may exceed it by the work for 16 pages.
     ///   - pageLoadsMax: the budget of page reads from the database file; the step may use up to twice as many.
     public func step(
         _ pass: inout Pass, limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
@@ -160,7 +160,7 @@ public final class Defragmenter {
             pass.resumeKey = next
             if next == nil {
                 pass.table += 1
-                // The last table does not exist in format 1.
+                // The last table, `value_base`, does not exist in storage format 1.
                 let hasBases = try Schema.hasTable(BaseTable.name, on: connection)
                 guard pass.table < tables.count - (hasBases ? 0 : 1) else { return false }
             }
@@ -185,11 +185,12 @@ public final class Defragmenter {
                     break
                 }
                 run.visitCount += visits
-                // Count one page however many were visited, because the seek to the first row visits several.
+                // A visit means that the scan reached another page. Count only one, as the first seek also visits
+                // interior pages. Count none if the visits may have been to a long row's overflow pages.
                 if fitsOnPage || !table.readsLongRows { run.pageCount += 1 }
             }
             run.add(rowBytes: Self.bytesOnPage(rowBytes, inlineRowMax: table.inlineRowBytesMax))
-            // Rewriting a long row's overflow pages would cost more than it frees.
+            // Leave long rows in place: rewriting their overflow pages would cost more than moving them gains.
             if fitsOnPage { run.keys.append(key) }
         }
         return run
@@ -205,8 +206,8 @@ public final class Defragmenter {
 
     /// Deletes and reinserts the run's rows, 1.25 pages' worth at a time; returns the number of rows moved.
     ///
-    /// With smaller groups SQLite does not merge pages, and with larger groups it fills them less. Each key with a
-    /// lease may also load a page of the lease index, so `mayContinue` is checked after each group.
+    /// With smaller groups SQLite does not merge pages, and with larger groups it fills them less. Moving a key that
+    /// has a lease may read a page of the lease index from disk, so `mayContinue` is checked after each group.
     private func move(
         _ run: Run, in table: Table, while mayContinue: () -> Bool
     ) throws(StorageError) -> Int {

@@ -5,7 +5,7 @@
 public struct FreeSpace {
     private let connection: Connection
 
-    /// The number of pages reclaimed between two checks of the page read budget.
+    /// The number of pages that `reclaim` removes before it checks again how many pages it has read from disk.
     private static let pagesPerCheck = 8
 
     init(connection: Connection) {
@@ -22,7 +22,7 @@ public struct FreeSpace {
         try connection.integer("PRAGMA freelist_count") ?? 0
     }
 
-    /// Removes up to `pages` free pages and truncates the database; stops early if it exceeds the page read budget.
+    /// Removes up to `pages` free pages and truncates the database; stops early after too many page reads from disk.
     public func reclaim(pages: Int) throws(StorageError) {
         let loads = connection.pageLoads
         var remaining = pages

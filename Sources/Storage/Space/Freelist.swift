@@ -1,7 +1,8 @@
 // Freelist.swift: SQLite's list of free pages, and the order in which a vacuum needs them.
 // Belongs here: trunk pages, and choosing the pages. Never here: reading and writing pages (PageStore+Freelist.swift).
-// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head,
-// for that page or for a free page to move it to. With the right pages at the head, each search ends immediately.
+// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head.
+// If that page is free, it looks for that page, and otherwise for a free page to move the contents to. With the right
+// pages at the head, each search ends immediately.
 
 struct Freelist {
     /// A freelist trunk page, which lists other free pages (its leaves).
@@ -46,7 +47,7 @@ struct Freelist {
     private static let malformed = StorageError.corrupt(
         file: "db", offset: 0, reason: "its list of free pages is malformed")
 
-    /// Reorders the list so that it starts with the pages that truncating `count` pages consumes, in order of use.
+    /// The list, reordered to start with the free pages that SQLite needs to shrink the file by `count` pages.
     func ordered(count: Int) -> [Trunk] {
         let first = consumed(count: count)
         var isTaken = [Bool](repeating: false, count: isFree.count)
@@ -56,7 +57,7 @@ struct Freelist {
             return Trunk(page: first[end], leaves: Array(first[start..<end]))
         }
         for var trunk in trunks {
-            // Fill each gap with the last leaf, so that few bytes of the trunk page change.
+            // Remove the leaves that moved to the front. The last leaf fills each gap, so that few bytes change.
             for index in trunk.leaves.indices.reversed() where isTaken[Int(trunk.leaves[index])] {
                 trunk.leaves.swapAt(index, trunk.leaves.count - 1)
                 trunk.leaves.removeLast()
@@ -70,8 +71,9 @@ struct Freelist {
         return result
     }
 
-    /// The free pages that truncation consumes: each last page if it is free, or else the lowest free page as its
-    /// target.
+    /// The free pages that SQLite takes off the list to shrink the file by `count` pages, in the order that it does so.
+    ///
+    /// Each step takes the file's last page if that is free, or else the lowest free page, which gets its contents.
     private func consumed(count: Int) -> [UInt32] {
         var pages: [UInt32] = []
         var (low, high) = (UInt32(2), pageCount)

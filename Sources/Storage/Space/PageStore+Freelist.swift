@@ -4,9 +4,10 @@
 internal import CSQLite
 
 extension PageStore {
-    /// Orders the freelist so that reclaiming the next `count` pages needs no search.
+    /// Reorders the freelist so that an incremental vacuum finds the next `count` pages that it needs at the head.
     ///
-    /// Call on the writer thread between COMMIT and `encode`. The changes join the batch, and are invisible to SQL.
+    /// Call on the writer thread after COMMIT and before `encode` turns the batch's page changes into a log entry. The
+    /// changed freelist pages become part of that entry, and are invisible to SQL.
     ///
     /// - Parameter writer: the writer connection, whose cache is emptied so that it reads the new list.
     /// - Throws: the errors of `encode`, and `busy` if the writer has an active statement.
@@ -35,7 +36,7 @@ extension PageStore {
 
     private func store(_ words: [UInt32], at offset: Int, of page: UInt32) throws(StorageError) {
         var content = [UInt8](repeating: 0, count: PageLimits.pageBytes)
-        // A page that this batch added and freed again was never written by SQLite, so new pages start from zeros.
+        // A page that this batch added starts from zeros. It is free again, so SQLite may never have written it.
         if page <= batches.tip.pageCount {
             content = Array(
                 UnsafeRawBufferPointer(

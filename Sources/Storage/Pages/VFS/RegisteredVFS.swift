@@ -26,7 +26,7 @@ final class RegisteredVFS {
         vfs.szOsFile = Int32(MemoryLayout<StoreFile>.size)
         vfs.mxPathname = 64
         vfs.zName = UnsafePointer(text)
-        // Unretained, because the store owns this registration and open files retain the store.
+        // No retain is needed: the store owns this registration and so outlives it. Each open file retains the store.
         vfs.pAppData = Unmanaged.passUnretained(store).toOpaque()
         Self.fill(&vfs)
         structure.initialize(to: vfs)
@@ -71,7 +71,7 @@ final class RegisteredVFS {
             }
             return SQLITE_CANTOPEN
         }
-        // Time and randomness are constant, because all nodes must write identical bytes.
+        // Time and randomness are constants, so that the bytes that SQLite writes never depend on which member runs it.
         vfs.xRandomness = { _, count, output in
             output?.update(repeating: 0, count: Int(count))
             return count

@@ -1,8 +1,8 @@
 // StoreFile+Methods.swift: implements SQLite's file operations on the page store.
 // Belongs here: sqlite3_io_methods. Never here: versions (PageStore+Read.swift).
-// Source: sqlite.org/c3ref/io_methods.html, and Docs.docc/Pages.md, "SQLite's traps": 3 and 5 (a reader's header
-// comes from its pin), 6 (xFetch), 7 (a write leaves adjacent pages untouched). File locks never block, because readers
-// see pinned versions and there is only one writer.
+// Source: sqlite.org/c3ref/io_methods.html, and Docs.docc/Pages.md, "SQLite's traps": 3 and 5 (a reader's header comes
+// from its pin), 6 (xFetch), 7 (a write leaves adjacent pages untouched). File locks never block: there is only one
+// writer, and a reader's lock merely pins the committed state, which the reader then sees until it unlocks.
 
 internal import CSQLite
 
@@ -79,7 +79,7 @@ extension StoreFile {
         methods.xFetch = { file, offset, count, result in
             StoreFile.of(file).pointee.fetch(UInt64(offset), Int(count), result)
         }
-        // Fetched pages stay valid until the reader leaves its epoch, so no reference count is needed.
+        // No reference count is needed: the store keeps every fetched page valid while a statement is running.
         methods.xUnfetch = { _, _, _ in SQLITE_OK }
     }
 
@@ -126,8 +126,9 @@ extension StoreFile {
         return SQLITE_OK
     }
 
-    /// Derives the change counter from the pin, so SQLite drops its cache exactly when the pin changes (Pages.md, trap
-    /// 3).
+    /// Overwrites the change counter in the bytes read from page 1 with the log index of the pinned state.
+    ///
+    /// SQLite drops its cache when the counter changes, and so does that exactly when the pin moves (Pages.md, trap 3).
     private func patchChangeCounter(_ output: UnsafeMutableRawPointer, _ start: Int, _ count: Int) {
         let counter = UInt32(truncatingIfNeeded: pinned.index).bigEndian
         for offset in [24, 92] where offset >= start && offset + 4 <= start + count {
@@ -189,7 +190,7 @@ extension StoreFile {
 }
 
 extension PageStore {
-    /// Copies part of a page as of `index`, which the reader must have pinned.
+    /// Copies `count` bytes from offset `start` of a page, as of the log index `index`, which the reader has pinned.
     func read(
         _ page: UInt32, _ start: Int, _ count: Int, at index: UInt64,
         to output: UnsafeMutableRawPointer, for reader: UnsafeMutablePointer<ReaderSlot>
@@ -209,7 +210,7 @@ extension PageStore {
         output.copyMemory(from: scratch + start, byteCount: count)
     }
 
-    /// Copies part of a page as the writer sees it: the tip plus pending writes.
+    /// Copies part of a page as the writer sees it: the tip, plus what SQLite has written in the current batch.
     func readForWriter(
         _ page: UInt32, _ start: Int, _ count: Int, to output: UnsafeMutableRawPointer
     ) throws(StorageError) {

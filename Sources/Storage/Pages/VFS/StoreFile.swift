@@ -1,5 +1,6 @@
 // StoreFile.swift: the open database file of one SQLite connection.
 // Belongs here: the file object, opening and closing it. Never here: its I/O methods (StoreFile+Methods.swift).
+// A reader's "pin" keeps one committed state readable. Its "epoch" keeps the page buffers it uses from being freed.
 
 internal import CSQLite
 internal import Synchronization
@@ -18,7 +19,9 @@ struct StoreFile {
     var pinned: StoreState
     var isPinned: Bool
     var isWriter: Bool
-    /// `PendingPages.generation` when the writer connection was opened; the connection is rejected once it changes.
+    /// The store's `PendingPages.generation` when the writer connection was opened.
+    ///
+    /// The store increments its value when this connection's cache goes stale, and reads and writes fail from then on.
     var generation: UInt64
 
     static func open(
@@ -46,7 +49,7 @@ struct StoreFile {
         store.withLock { _ in store.readers.release(slot) }
     }
 
-    /// Pins the committed state; false if readers are not admitted yet.
+    /// Pins the committed state; returns false while the store is still recovering.
     mutating func pin() -> Bool {
         guard !isPinned else { return true }
         let state = store._withUnsafeGuaranteedRef { $0.pinCommitted(slot) }
@@ -91,7 +94,6 @@ extension PageStore {
         return nil
     }
 
-    /// Clears the pin and leaves the epoch.
     func unpin(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.pin.store(ReaderSlot.idle, ordering: .releasing)
         readers.leave(slot)
