@@ -29,11 +29,11 @@
         case compactionCutShort
         /// A compaction removes a tombstone at exactly the compaction revision (etcd-io/etcd#17780, #18089, #19179).
         case newestDeletionCompacted
-        /// A writer connection with a stale cache is not rejected; `ServerBug.staleCache` keeps such a connection open.
+        /// A writer connection with a stale cache is accepted; this matters only together with `ServerBug.staleCache`.
         case staleCache
-        /// Page versions that the committed state needs are released once the tip has newer versions.
+        /// Pages of the committed state are freed from memory as soon as the tip has newer versions of them.
         case committedNotKept
-        /// A compaction removes a base that a later version of the key needs.
+        /// A compaction removes a base (a full value that deltas refer to) that a later version of the key needs.
         case compactionDropsSharedBase
         /// A compaction leaks the bases of the key versions that it removes.
         case compactionKeepsBase

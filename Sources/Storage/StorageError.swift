@@ -17,7 +17,7 @@ public enum StorageError: Error, Equatable, Sendable {
     case unfinished(directory: String)
     /// A store cannot be created because the directory is not empty.
     case occupied(directory: String)
-    /// The member uses a separate log directory, and it or the data directory is missing or belongs to another member.
+    /// The log directory and the data directory, kept apart, do not form a pair: one is missing or does not match.
     case logDirectoryMismatch(reason: String)
     /// Another member has a different entry at a committed index, so one of the disks was restored to an earlier state.
     case logDivergence(index: UInt64, member: UInt64)
@@ -27,7 +27,7 @@ public enum StorageError: Error, Equatable, Sendable {
     case tooLarge(what: String)
     /// A bounded queue or table has no free slot now.
     case queueFull(what: String)
-    /// The log has not been replayed far enough for readers.
+    /// The store cannot serve reads yet, because it is still replaying the log at startup.
     case recovering
     /// The cached copy of a page no longer matched its checksum and was dropped; the file's copy is read next time.
     case changedInMemory(page: UInt32)
@@ -45,7 +45,7 @@ public enum StorageError: Error, Equatable, Sendable {
         }
     }
 
-    /// This error in a non-retryable form: a full disk, normally transient, becomes a failed sync.
+    /// This error in a form that is not retried: a full disk, normally transient, is turned into a failed sync.
     var asPermanent: StorageError {
         guard case .disk(.full(let path)) = self else { return self }
         return .disk(.failed(path: path, operation: "sync", code: ENOSPC))

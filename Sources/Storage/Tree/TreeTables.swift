@@ -9,7 +9,7 @@ public struct TreeNode: Equatable, Sendable {
     public var parent: Int64
     /// The last component of the node's path.
     public var name: [UInt8]
-    /// The directory ID that the node's children have as `parent`; 0 for a key.
+    /// A directory's own ID, which its children have as `parent`; 0 for a key.
     public var directory: Int64
     /// The key's value; empty for a directory.
     public var value: [UInt8]
@@ -66,7 +66,7 @@ public struct TreeEvent: Equatable, Sendable {
 
 /// The tree's clock and initial index.
 public struct TreeState: Equatable, Sendable {
-    /// The tree's index before its first event.
+    /// The tree's index (API v2's counter of changes) before its first event.
     public var firstIndex: Int64
     /// The tree's clock in nanoseconds, as last persisted by a leader; it does not advance without a leader.
     public var time: Int64
@@ -105,7 +105,7 @@ public final class TreeTables {
     private let deleteEvent: Statement
     private let selectState: Statement
     private let replaceState: Statement
-    /// Statements that resolve a path, indexed by the number of path components minus 1.
+    /// The statements that resolve a path of 1, 2, … components; `lookups` likewise.
     private let walks: [Statement]
     private let lookups: [Statement]
 
@@ -207,16 +207,16 @@ public final class TreeTables {
         public let node: TreeNode
         /// The index of the last event.
         public let index: Int64
-        /// The value of the second node requested; empty if that node does not exist.
+        /// The value of the second node that `lookup` was asked for; empty if that node does not exist.
         public let other: [UInt8]
     }
 
-    /// Reads the node at a path, the last event's index and a second node's value; nil if the first node is missing or
-    /// there are no events.
+    /// Reads the node at a path, the last event's index, and the value of a second node, named `other` in `parent`.
     ///
-    /// A single statement is an implicit transaction, so the most common request needs no explicit one.
+    /// One statement reads all three, so they are consistent without the cost of an explicit transaction.
     ///
     /// - Parameter whilePinned: called while the statement's read transaction is still open.
+    /// - Returns: nil if the first node is missing or there are no events.
     public func lookup(
         at names: [[UInt8]], below root: Int64, andIn parent: Int64, named other: [UInt8],
         whilePinned: () -> Void
@@ -241,7 +241,7 @@ public final class TreeTables {
                 """)
     }
 
-    /// - Parameter more: additional result columns after those of the final node.
+    /// The SQL that selects the node at a path of `count` components, followed by the result columns in `more`.
     private static func walk(_ count: Int, more: String = "") -> String {
         let columns = columns.split(separator: ", ").map { "n\(count).\($0)" }
         var sql = "SELECT \(columns.joined(separator: ", "))\(more) FROM v2_node n1"

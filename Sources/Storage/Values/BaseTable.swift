@@ -1,8 +1,8 @@
-// BaseTable.swift: the bases against which deltas are stored, and the list of bases whose revision was compacted.
+// BaseTable.swift: stores bases, the full values against which later versions of a key are stored as deltas.
 // Belongs here: the tables `value_base` and `value_stale`. Never here: when a base is made (ValueEncoder.swift) or
-// removed (Compactor.swift, FormatConverter.swift).
+// removed (Compactor.swift, FormatConverter.swift). A base is identified by the revision that wrote its value.
 
-/// Writes bases inside the writer's open transaction; the tables exist from format 2 on.
+/// Writes bases inside the writer's open transaction; the tables exist from storage format 2 on.
 final class BaseTable {
     static let name = "value_base"
     static let staleName = "value_stale"
@@ -34,7 +34,7 @@ final class BaseTable {
         deleteStale = connection.statement("DELETE FROM value_stale WHERE base = ?")
     }
 
-    /// The header of the value written at `revision`; nil if the row is gone or its value is not encoded.
+    /// The header that names the base of the value at `revision`; nil if that row is gone or its value has no base.
     func reference(of revision: Int64) throws(StorageError) -> ValueReference? {
         guard revision != 0 else { return nil }
         defer { selectEncoded.reset() }
@@ -46,7 +46,7 @@ final class BaseTable {
         return reference
     }
 
-    /// Adds a base; `data` is compressed if it is shorter than `size`.
+    /// Adds a base of `size` bytes; if `data` is shorter than that, it holds the base in compressed form.
     func insert(_ base: Int64, size: Int, data: UnsafeRawBufferPointer) throws(StorageError) {
         insertBase.bind(1, base)
         insertBase.bind(2, Int64(size))
@@ -60,7 +60,7 @@ final class BaseTable {
         try unmarkStale(base)
     }
 
-    /// Marks a base as stale: its own row in `log` is about to be removed, but later versions still need the base.
+    /// Lists a base as stale: compaction is removing the version that it came from, but later versions still need it.
     func markStale(_ base: Int64) throws(StorageError) {
         insertStale.bind(1, base)
         try insertStale.run()

@@ -1,7 +1,7 @@
 // CompressedBlock.swift: length-prefixed LZ4 compression, for forwarded requests and archive files.
 // Belongs here: the framing. Never here: what is sent (Member/Cluster).
 
-/// A little-endian length of four bytes, and an LZ4 block.
+/// Compressed bytes, framed as their uncompressed length (four bytes, little-endian) and an LZ4 block.
 package enum CompressedBlock {
     /// Below this, compression costs more than it saves.
     private static let bytesMin = 1024

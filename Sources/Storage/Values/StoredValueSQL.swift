@@ -1,9 +1,9 @@
-// StoredValueSQL.swift: SQL expressions for the value of a change and its length, whatever its encoding.
+// StoredValueSQL.swift: SQL expressions for a key's value and its length, even if it is compressed or a delta.
 // Belongs here: the expressions and the functions behind them. Never here: the views that use them (Query).
 
 internal import CSQLite
 
-/// Lets SQL on one connection read values; statements may use the expressions for as long as this object lives.
+/// Lets SQL on one connection decode stored values; the expressions work for as long as this object lives.
 public final class StoredValueSQL {
     /// The names of the SQL functions, which clients' statements must not call.
     public static let functionNames = ["decoded_value", "decoded_size"]

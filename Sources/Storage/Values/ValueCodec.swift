@@ -1,7 +1,7 @@
-// ValueCodec.swift: compresses a value, alone or against a base, with LZ4.
+// ValueCodec.swift: compresses a value with LZ4, alone or as a delta against a base (an earlier value of its key).
 // Belongs here: bytes in, bytes out. Never here: tables (BaseTable.swift), what is worth storing (ValueEncoder.swift).
-// Source: Docs.docc/Values.md. LZ4 reaches back 64 KiB, so a delta is made of blocks, each with the part of the base
-// around the block's own offset as its dictionary.
+// Source: Docs.docc/Values.md. LZ4 finds matches only within 64 KiB, so a large value is split into blocks. Each block
+// is compressed with a dictionary: the part of the base around the same offset.
 
 internal import CLZ4
 
@@ -35,7 +35,7 @@ struct ValueCodec: ~Copyable {
     /// No value is larger, because every value had to fit into one log segment.
     static let bytesMax = LogLimits.segmentBytes
     private static let blockBytes = 32 << 10
-    /// Content may move this far in either direction and still be found in the base.
+    /// A delta still finds content in the base if that content has moved by up to this many bytes.
     private static let shiftBytesMax = 16 << 10
 
     private var stream: UnsafeMutablePointer<LZ4_stream_t>?
@@ -112,7 +112,7 @@ struct ValueCodec: ~Copyable {
 
     /// Whether a sample of the value is as varied as encrypted or compressed data.
     ///
-    /// 256 random bytes have 162 different values, with a standard deviation of 5. Text and protobuf have under 110.
+    /// 256 random bytes average 162 distinct values (standard deviation 5); text and protobuf have fewer than 110.
     static func looksRandom(_ value: UnsafeRawBufferPointer) -> Bool {
         let samples = 256
         guard value.count >= samples else { return false }

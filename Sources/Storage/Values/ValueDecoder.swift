@@ -5,14 +5,15 @@
 internal import CChecksum
 
 /// Decodes values on one connection; a result is valid until the next call.
+///
+/// A stored value is either plain or encoded as a delta against a base, which is a full value in `value_base`.
 final class ValueDecoder {
     private let selectBase: Statement
     private var baseBuffer = ValueBuffer()
     private var valueBuffer = ValueBuffer()
-    /// The base in `baseBuffer`, which consecutive versions of a key share.
+    /// The base in `baseBuffer`; cached because consecutive versions of a key usually share a base.
     private var loaded: (revision: Int64, base: Base)?
 
-    /// A base in memory.
     struct Base {
         let bytes: UnsafeRawBufferPointer
         /// The base's stored, possibly compressed, length.

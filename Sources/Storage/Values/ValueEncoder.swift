@@ -1,6 +1,7 @@
 // ValueEncoder.swift: decides how a value is stored: plain, as a new base, or as a delta against its key's base.
 // Belongs here: that choice. Never here: compression (ValueCodec.swift), the row in `log` (KeyWriter.swift).
-// Source: Docs.docc/Values.md. Only the leader encodes, and followers receive pages, so any LZ4 version will do.
+// Source: Docs.docc/Values.md. A base is a full value against which later versions of its key are stored as deltas.
+// Only the leader encodes, and followers receive the resulting pages, so members may have different LZ4 versions.
 
 internal import CChecksum
 internal import Glibc
@@ -29,10 +30,10 @@ final class ValueEncoder {
         isEnabled && value.count >= bytesMin && !ValueCodec.looksRandom(value)
     }
 
-    /// Returns the text for `log.val`, valid until the next call; stores a base if the value becomes one.
+    /// Encodes a value for the column `log.val`, storing it as a new base if needed; valid until the next call.
     ///
     /// - Parameters:
-    ///   - revision: the packed revision of the change.
+    ///   - revision: the `PackedRevision.rawValue` of the put.
     ///   - former: the header of the key's previous version, if that is encoded.
     func encode(
         _ value: UnsafeRawBufferPointer, at revision: Int64, after former: ValueReference?
@@ -72,7 +73,8 @@ final class ValueEncoder {
         {
             return 0
         }
-        // The more deltas a base has, the more versions are likely to follow, so a new base pays off sooner.
+        // A delta may take 1/`share` of the base's stored size, from 1/2 down to 1/16. The limit tightens as the base
+        // collects deltas: a key that changed often will likely change again, and a new base shrinks those deltas.
         let share = min(max((Int(former.deltaCount) + 1) / 2, 2), 16)
         return codec.delta(
             of: value, against: base.bytes, to: output, capacity: base.storedCount / share)

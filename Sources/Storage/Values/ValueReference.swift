@@ -1,21 +1,21 @@
 // ValueReference.swift: the header of an encoded value in `log.val`.
 // Belongs here: the header's layout and parsing. Never here: compression (ValueCodec.swift).
-// Source: Docs.docc/Values.md. A plain value is a BLOB and an encoded one is TEXT, so both formats have the same
-// columns, and SQLite tells them apart without reading the value.
+// Source: Docs.docc/Values.md. An encoded value is this header plus a delta against a base (a full value). It is stored
+// as TEXT and a plain value as a BLOB, so both fit one column, and `typeof` tells them apart without reading them.
 
 /// The header that precedes the delta in an encoded value.
 struct ValueReference: Equatable {
     static let bytes = 26
-    /// "encoded" and a NUL, which is all that the `sqlite3` shell prints of such a value.
+    /// Starts every header: "encoded" and a NUL; the `sqlite3` shell stops at the NUL, and so prints only that word.
     private static let tag: UInt64 = 0x0064_6564_6f63_6e65
 
-    /// The row of `value_base`: the packed revision of the version that became the base.
+    /// The base's row in `value_base`: the `PackedRevision.rawValue` of the put that wrote the base.
     var base: Int64
     /// The length of the plain value.
     var size: Int
     /// The CRC-32C of the plain value.
     var checksum: UInt32
-    /// The number of versions since the base, including this one; saturates at the maximum.
+    /// The number of versions of the key that were written after the base, including this one; stops at the maximum.
     var deltaCount: UInt16
 
     func write(to output: UnsafeMutableRawPointer) {
@@ -43,7 +43,7 @@ extension ValueReference {
         .corrupt(file: "db", offset: 0, reason: "an encoded value \(reason)")
     }
 
-    /// An SQL expression for `Statement.valueCount`, which does not read a plain value.
+    /// An SQL expression whose result `Statement.valueCount` turns into a length; it avoids reading plain values.
     static func sizeColumn(_ column: String) -> String {
         "CASE typeof(\(column)) WHEN 'text' THEN \(column) ELSE length(\(column)) END"
     }

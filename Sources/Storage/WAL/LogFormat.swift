@@ -1,6 +1,7 @@
 // LogFormat.swift: the on-disk format of the log: segment header, frame and record.
 // Belongs here: offsets, encoding, checksums. Never here: files, ordering, recovery decisions.
-// Source: Docs.docc/WAL.md. Integers are little-endian, checksums CRC-32C.
+// Source: Docs.docc/WAL.md. The log consists of segment files. A segment holds frames, and a frame holds the records of
+// one write. Integers are little-endian, checksums CRC-32C.
 
 import CChecksum
 
@@ -89,12 +90,12 @@ struct LogRecordHeader: Equatable {
 /// The 32-byte header that precedes the records of one write, aligned to a sector boundary.
 ///
 /// ```
-/// 0  u32 CRC of bytes 4 to 31, started with the frame's sector number in its segment
+/// 0  u32 CRC of bytes 4 to 31, seeded with the frame's sector number in its segment
 /// 4  u32 CRC over the records' CRCs, in order
 /// 8  u32 bytes of all records
 /// 12 u32 number of records
 /// 16 u64 sequence of the segment
-/// 24 u64 salt of the log
+/// 24 u64 salt of the log: a random number, so that no client's value can pass for a frame header
 /// ```
 /// Each frame takes one write and is synced before the next frame is written. An intact frame header therefore proves
 /// that all earlier frames were once durable.

@@ -7,20 +7,22 @@
 /// Memory use: queued and in-flight records (at most `queueBytesMax` plus one append), one read buffer, and 8 bytes per
 /// retained entry. Disk use: the retained entries, the active segment, and `sparesMax` preallocated segments.
 public enum LogLimits {
-    /// The unit that a disk writes atomically; part of the format, because frames are aligned to it.
+    /// The unit that a disk writes atomically; part of the format, because each write to the log starts on a sector.
     public static let sectorBytes = 512
-    /// The unit in which file systems read and write files; writes end on its multiples.
+    /// The unit in which file systems read and write files; writes to the log are padded to end on a multiple of it.
     static let blockBytes = 4096
-    /// The default segment size, large enough that rollovers (one extra fsync each) are rare.
+    /// The default size of a segment (one file of the log); large, because starting each one costs an extra fsync.
     public static let segmentBytes = 64 << 20
     /// The smallest segment that is accepted, for tests.
     public static let segmentBytesMin = 8 << 10
-    /// The ratio of segment size to maximum payload: a segment must hold a copy of the checkpoint intent, one
-    /// maximum-size entry, and headers and padding.
+    /// The ratio of the segment size to the maximum payload of a record.
+    ///
+    /// Each segment starts with a copy of the checkpoint intent (the list of pages that the last checkpoint writes).
+    /// That copy and one entry must fit even if both have the maximum size, along with headers and padding.
     public static let payloadsPerSegment = 4
     /// The maximum size of the write queue, above which appends are refused: 0.1 s of writing at 160 MB/s.
     public static let queueBytesMax = 16 << 20
-    /// Space reserved for votes, truncations and checkpoint intents when entries are refused on a full disk.
+    /// The space that entries must leave free on a full disk, so that votes, truncations and checkpoints still fit.
     public static let controlReserveBytes = 64 << 10
     /// A queue buffer that grew beyond this size is freed after it is written.
     static let queueBytesKept = 4 << 20
@@ -32,7 +34,7 @@ public enum LogLimits {
     static let readBytes = 64 << 10
     /// The maximum number of entries that one read returns.
     public static let entriesPerReadMax = 4096
-    /// The maximum number of preallocated segments; further released segments are deleted instead of recycled.
+    /// The maximum number of segments kept ready for use; old segments beyond that are deleted instead of recycled.
     static let sparesMax = 2
 
     /// The maximum payload size for a given segment size.

@@ -1,17 +1,19 @@
-// LogQueue.swift: encoded records that wait to be written, with their tickets.
+// LogQueue.swift: encoded records that wait to be written, with the tickets that number the submitted writes.
 // Belongs here: the bytes in memory. Never here: locks (LogStore), files (LogStore+Flush.swift).
 // Invariant: bytes[start...] holds whole records, and a frame header may overwrite the bytes just before `start`.
 
-/// Records in submission order, laid out so that a frame header fits before the first unwritten record.
+/// Records in submission order, which are written in frames: a header followed by the records of one disk write.
+///
+/// There is always space for that header before the first unwritten record, so a frame is written without a copy.
 struct LogQueue {
     /// The records, after a gap for the first frame's header.
     private(set) var bytes: [UInt8] = []
     /// The offset of the first unwritten record.
     private(set) var start = LogFrameHeader.bytes
-    /// One mark per ticket, oldest first: where its records end, and how much it added to `SubmittedWrites.bytes`.
+    /// One mark per ticket, oldest first: where its records `end`, and its `charge` against the queue's size limit.
     private var marks: [Mark] = []
     private var marksDone = 0
-    /// Prebuilt frame padding, because a debug build appends `repeatElement` one byte at a time.
+    /// Zeros for padding; prebuilt because a debug build appends `repeatElement` one byte at a time.
     private static let zeroes = [UInt8](repeating: 0, count: LogLimits.blockBytes)
 
     struct Mark {
@@ -47,7 +49,7 @@ struct LogQueue {
 
     /// The end offset of the largest frame that fits into `capacity` bytes of a segment; nil if nothing fits.
     ///
-    /// A ticket's records stay in one frame, unless they are too large for it and `splitting` is set.
+    /// A frame ends between tickets. It may end within one only if not even the first fits and `splitting` is set.
     func frameEnd(capacity: Int, splitting: Bool) -> Int? {
         var end = start
         for mark in marks[marksDone...] {

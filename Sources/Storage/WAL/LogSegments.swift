@@ -1,5 +1,6 @@
 // LogSegments.swift: the log's segment files, and the stages that each passes: spare, in use, retired.
 // Belongs here: the bookkeeping in memory. Never here: locks (LogStore), disk I/O (LogStore+Housekeeping.swift).
+// A spare is preallocated and empty. A retired segment is no longer needed, and waits to be recycled or deleted.
 
 struct LogSegment {
     static let suffix = ".wal"
@@ -10,7 +11,7 @@ struct LogSegment {
     let size: Int
     /// The index of the last entry before this segment.
     var baseIndex: UInt64 = 0
-    /// The sector-aligned offset of the next frame.
+    /// The sector-aligned offset of the next frame (the records of one write, with a header).
     var end = 0
     /// Whether part of the file may be unreadable, in which case it is deleted instead of recycled.
     var isCorrupt = false
@@ -31,12 +32,10 @@ struct LogSegment {
 /// - The active segment, the last of `inUse`, is the only one that grows, and is never retired.
 /// - A spare is listed only while its file is durable, and comes into use only once its first frame is durable.
 struct LogSegments {
-    /// Released segments whose files have not been reclaimed yet.
     private(set) var retired: [LogSegment]
     private(set) var inUse: [LogSegment]
-    /// Preallocated segments.
     private(set) var spares: [LogSegment]
-    /// Whether the last preallocation (`prepareFull`) or frame write (`writeFull`) found the disk full.
+    /// Whether the last preallocation found the disk full; `writeFull` is the same for the last write of a frame.
     private var prepareFull = false
     private(set) var writeFull = false
     /// Whether a spare was deleted to free space for writes to the active segment, and none was added since.
@@ -56,7 +55,7 @@ struct LogSegments {
     mutating func recordPrepareFull() { prepareFull = true }
     mutating func recordWriteFull() { writeFull = true }
 
-    /// Whether a spare must be preallocated; if one exists, an earlier preallocation failure no longer counts.
+    /// Whether a spare must be preallocated; if there already is one, this also clears `prepareFull`.
     mutating func wantsSpare() -> Bool {
         if !spares.isEmpty { prepareFull = false }
         return spares.isEmpty
@@ -67,9 +66,10 @@ struct LogSegments {
         (hasReleasedSpare, prepareFull) = (false, false)
     }
 
-    /// Drops the newest spare and returns its sequence number; this closes the file so that deleting it frees space.
+    /// Drops the newest spare and returns its sequence number, for the caller to delete the file.
     ///
-    /// Returns nil unless the last write found the disk full and there are more than `count` spares.
+    /// Dropping closes the file; deleting an open file would free no space. Returns nil unless the last write found the
+    /// disk full and there are more than `count` spares.
     mutating func releaseLastSpare(keeping count: Int) -> UInt64? {
         guard writeFull, spares.count > count else { return nil }
         (hasReleasedSpare, prepareFull) = (true, true)
@@ -89,7 +89,7 @@ struct LogSegments {
         writeFull = false
     }
 
-    /// Excludes all segments with entries up to `index` from recycling, because it is unknown which one is corrupt.
+    /// Marks every segment with entries up to `index` as corrupt, because it is unknown which of them failed a read.
     mutating func markCorrupt(through index: UInt64) {
         for position in inUse.indices where inUse[position].baseIndex < index {
             inUse[position].isCorrupt = true

@@ -1,16 +1,16 @@
-// LogStore+Append.swift: encodes appends into the in-memory queue and returns a ticket for each.
+// LogStore+Append.swift: queues writes to the log, returning a ticket for each that is later reported as saved.
 // Belongs here: ordering, admission, encoding. Never here: disk I/O; nothing in this file blocks on the disk.
 // Source: Architecture.md, "The write path", 6 to 8: a member counts toward the quorum only after its own sync.
 
 extension LogStore {
     /// Queues entries and then a hard state to be saved together, without blocking.
     ///
-    /// The save is atomic across a crash unless it is larger than half a segment. The entries must directly follow the
-    /// last queued entry, and the commit index must not exceed the last entry.
+    /// The save is atomic across a crash unless it is larger than half a segment file. The entries must directly follow
+    /// the last queued entry, and the commit index must not exceed the last entry.
     ///
-    /// - Throws: `.queueFull` if the queue is full; `.disk(.full)` if there is no space for the entries (nothing has
-    ///   changed, so the caller may retry); the latched error after a failure. A hard state without entries is accepted
-    ///   even on a full disk, and stays queued.
+    /// - Throws: `.queueFull` if the queue is full. `.disk(.full)` if there is no space for the entries; nothing has
+    ///   changed, so the caller may retry. A hard state without entries is accepted even on a full disk, and stays
+    ///   queued. Once the log has failed permanently, that failure is thrown.
     public func append(
         _ entries: [LogEntry], hardState: LogHardState? = nil
     ) throws(StorageError) -> LogTicket {
@@ -57,9 +57,9 @@ extension LogStore {
         return enqueue(charge: charge)
     }
 
-    /// Queues a checkpoint intent, which replaces the one before it.
+    /// Queues a checkpoint intent, the list of pages that a checkpoint is about to overwrite in the database file.
     ///
-    /// The page store may start writing pages once the ticket is saved. The newest intent survives any `release`.
+    /// The checkpoint may write once the ticket is saved. Only the newest intent counts, and `release` never drops it.
     ///
     /// - Throws: the same errors as appending entries.
     public func append(checkpointIntent payload: [UInt8]) throws(StorageError) -> LogTicket {
@@ -74,10 +74,10 @@ extension LogStore {
 
     /// Checks that `bytes` of records may be queued, and returns the amount to add to `submitted.bytes`.
     ///
-    /// Appends are refused for lack of space only after a preallocation or a write has found the disk full. The whole
-    /// queue must then fit into either the rest of the active segment or a spare. Each append counts as a separate
-    /// frame, so any grouping by the writer fits too. The rule is the same after a failed write, so that work the
-    /// caller started before learning of the failure is queued with the rest.
+    /// Space is checked only after a preallocation or a write has found the disk full. The whole queue must then fit
+    /// into the rest of the active segment, or into a preallocated spare. Each append is counted with its own frame
+    /// header and padding, the worst case, so the queue fits however the writer groups it. A failed write does not make
+    /// the check stricter, so work that the caller began before it learned of the failure can still be queued.
     ///
     /// - Parameter reserve: bytes that must remain free afterward on a full disk; nil for essential records, which are
     ///   never refused for lack of space.

@@ -1,13 +1,13 @@
 // LogStore+Flush.swift: writes queued records to disk as frames, with one write and one sync per frame.
 // Belongs here: group commit and segment rollover. Never here: preallocation (LogStore+Housekeeping.swift).
-// Invariant: a frame is written only after the previous frame was synced; see LogFrameHeader.
+// A frame is a header plus records. Invariant: it is written only after the previous one is synced; see LogFrameHeader.
 
 extension LogStore {
     /// Saves everything that was queued before this call.
     ///
     /// Calls must not overlap. `LogWriter` calls this on its thread; a simulator may call it directly.
     ///
-    /// - Returns: the newest saved ticket, or nil if this call completed none.
+    /// - Returns: the ticket of the newest write that is now saved, or nil if this call completed none.
     /// - Throws: an `isTransient` error if the disk is full: the records stay queued, and the next call retries. Any
     ///   other error is permanent; see `LogStore`.
     public func flush() throws(StorageError) -> LogTicket? {
@@ -35,8 +35,8 @@ extension LogStore {
 
     /// Prepares for a clean shutdown: flushes the queue, then writes one more frame that repeats the hard state.
     ///
-    /// The extra frame proves that the earlier frames were durable. If the last entries become corrupt while the member
-    /// is stopped, recovery then does not mistake them for a torn write.
+    /// Recovery discards an invalid last frame as a torn write, but reports an invalid earlier frame as corruption. The
+    /// extra frame thus keeps entries that become corrupt while the member is stopped from being silently dropped.
     ///
     /// - Throws: as `flush`.
     public func seal() throws(StorageError) {
@@ -45,7 +45,7 @@ extension LogStore {
         _ = try flush()
     }
 
-    /// Refills `outgoing` if it is fully written; returns the newest saved ticket.
+    /// Moves newly submitted records to `outgoing` if that is fully written; returns the newest saved ticket.
     private func takeQueued() throws(StorageError) -> LogTicket {
         monitor.lock()
         defer { monitor.unlock() }
@@ -82,13 +82,13 @@ extension LogStore {
 
     /// The number of zeros that pad a frame to the end of its last file system block.
     ///
-    /// A partial block write would force a read-modify-write. No valid data follows the last frame.
+    /// Writing part of a block would force a read-modify-write. The zeros overwrite nothing, as this is the last frame.
     private static func paddingBytes(after end: Int, size: Int) -> Int {
         let block = LogLimits.blockBytes
         return min((end + block - 1) / block * block, size) - end
     }
 
-    /// Chooses the extent and segment of the next frame, rolling over if the active segment is full.
+    /// Chooses where the next frame ends in `outgoing`, and its segment file, starting a new one if the active is full.
     private func planFrame() throws(StorageError) -> (end: Int, segment: LogSegment) {
         if let segment = withLock({ segments.active }),
             let end = outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false)
@@ -128,7 +128,7 @@ extension LogStore {
         header.encode(to: frame, segmentOffset: segment.end)
     }
 
-    /// Makes the records of a saved frame visible; `monitor` is held.
+    /// Applies the records of a saved frame to the in-memory state, so that they can be read; `monitor` is held.
     private func publish(_ body: UnsafeRawBufferPointer, sequence: UInt64, offset start: Int) {
         var offset = 0
         while let record = LogRecordHeader(body, at: offset) {
@@ -153,7 +153,6 @@ extension LogStore {
         }
     }
 
-    /// Starts the next segment, whose first frame repeats the hard state and the checkpoint intent.
     private func rollOver() throws(StorageError) -> LogSegment {
         var segment = try takeSpare()
         monitor.lock()
@@ -181,8 +180,9 @@ extension LogStore {
         return segment
     }
 
-    /// Builds a segment's first frame, to be written at `segment.end`; it repeats the hard state and the checkpoint
-    /// intent so that older segments can be released.
+    /// Builds a segment's first frame, to be written at `segment.end`.
+    ///
+    /// It repeats the hard state and the newest checkpoint's intent record, so deleting older segments loses neither.
     static func headFrame(
         of segment: LogSegment, salt: UInt64, hardState: LogHardState, intent: [UInt8]?
     ) -> [UInt8] {
@@ -200,7 +200,7 @@ extension LogStore {
         if let spare = withLock({ segments.spares.first }) { return spare }
         housekeeping.lock()
         defer { housekeeping.unlock() }
-        // The housekeeper may have finished a spare while this thread waited for the lock.
+        // The housekeeping thread may have preallocated one while this thread waited for the lock.
         if let spare = withLock({ segments.spares.first }) { return spare }
         return try prepareSpare()
     }

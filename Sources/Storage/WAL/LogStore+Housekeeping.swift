@@ -1,11 +1,11 @@
-// LogStore+Housekeeping.swift: preallocates new segments and reclaims released ones.
+// LogStore+Housekeeping.swift: preallocates segment files ("spares"), and recycles or deletes released ones.
 // Belongs here: creating, recycling, removing files. Never here: frames (LogStore+Flush.swift).
 // Invariant: files are added and removed durably, one at a time, oldest first, so sequence numbers have no gaps.
 
 extension LogStore {
     /// Releases every segment that holds only entries up to `index`.
     ///
-    /// Does not block; the housekeeper reclaims the files later. The hard state and the newest intent are kept.
+    /// Does not block; `housekeep` reclaims the files later. The hard state and the newest checkpoint intent are kept.
     ///
     /// - Precondition: `index` is at most `lastIndex`.
     public func release(through index: UInt64) {
@@ -28,7 +28,7 @@ extension LogStore {
         withLock { table.drop(through: min(index, table.last)) }
     }
 
-    /// The highest index that can be released while keeping `keepingBytes` of log up to `index` for lagging members.
+    /// The highest index that can be released so that lagging members still find `keepingBytes` of log up to `index`.
     ///
     /// Only whole segments are released, so with 64 MiB segments a limit of 256 MiB keeps 256 to 320 MiB.
     /// - Parameters:
@@ -142,10 +142,10 @@ extension LogStore {
         withLock { segments.finishReclaim() }
     }
 
-    /// Zero-fills a temporary file and renames it to the next segment's name; `housekeeping` is held.
+    /// Creates a spare by zero-filling a temporary file and renaming it; `housekeeping` is held.
     ///
-    /// Syncing into space that was already written is a third cheaper than into merely reserved space, and cannot run
-    /// out of space. Where syncs are irrelevant, as on an in-memory file system, the space is only reserved.
+    /// Really writing the zeros, rather than only reserving the space, makes later syncs a third cheaper and keeps them
+    /// from running out of space. Where syncs cost nothing, as on an in-memory file system, the space is only reserved.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"
@@ -161,10 +161,10 @@ extension LogStore {
         throw recordPrepareFailure(.full(path: directory))
     }
 
-    /// Deletes the newest spare after a write into preallocated space found the disk full, as can happen on a
-    /// copy-on-write file system.
+    /// Deletes the newest spare to free space after a write to the log found the disk full.
     ///
-    /// - Parameter needsSpare: whether one spare must be kept, because the next frame needs a rollover.
+    /// On a copy-on-write file system, even a write into preallocated space can fail that way.
+    /// - Parameter needsSpare: whether one spare must be kept, because the next write has to start a new segment.
     /// - Returns: whether a spare was deleted.
     func releaseSpare(needsSpare: Bool) throws(StorageError) -> Bool {
         housekeeping.lock()
@@ -191,7 +191,7 @@ extension LogStore {
             try disk.rename(old, to: new)
         } catch {
             switch error {
-            // `.notFound`: an earlier attempt renamed or removed the file, then ran out of descriptors.
+            // `.notFound`: an earlier attempt renamed or removed the file, then failed for lack of file descriptors.
             case .full, .notFound: return nil
             default: throw latch(error)
             }
@@ -233,8 +233,9 @@ extension LogStore {
         }
     }
 
-    /// Runs disk calls and fails the log permanently on any error except a lack of file descriptors; such a call had no
-    /// effect, and the next housekeeping pass completes the work.
+    /// Runs disk calls, and fails the log permanently on any error except a lack of file descriptors.
+    ///
+    /// A call that lacked a descriptor had no effect, so the next `housekeep` can complete the work.
     private func latchingFailure<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
         do throws(DiskError) {
             return try body()

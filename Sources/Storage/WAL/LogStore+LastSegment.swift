@@ -1,8 +1,8 @@
 // LogStore+LastSegment.swift: an empty marker file whose name records the newest segment in use.
 // Belongs here: writing that name, and checking it. Never here: segments themselves (LogStore+Housekeeping.swift).
-// Nothing in a segment says that another one follows, so without this file the loss of the newest segments, as by an
-// interrupted copy, would look like a shorter log. The name is a lower bound: it changes only after the segment's head
-// is durable, and it sorts before all segments, so a copy has it first.
+// Nothing in a segment file says that another one follows. Without the marker, a log that lost its newest segments, say
+// in an interrupted copy, would just look shorter. The marker may lag: it is renamed only after the new segment's first
+// write is durable. Its name sorts before all segments, so a copy made in name order gets it first.
 
 extension LogStore {
     private static let lastSegmentPrefix = "0-last-segment-"

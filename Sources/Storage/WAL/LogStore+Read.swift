@@ -7,7 +7,7 @@ extension LogStore {
     /// Returns at least one entry, but possibly fewer than requested. Callable from any thread.
     ///
     /// - Returns: nil if `first` is not a durable entry. If `first` is below `firstIndex` after this call, the entry
-    ///   was released; otherwise it has not been saved yet.
+    ///   was released (dropped from the start of the log); otherwise it has not been saved yet.
     /// - Throws: `.corrupt` if an entry fails verification.
     public func entries(
         from first: UInt64, through last: UInt64, maxBytes: Int
@@ -20,7 +20,7 @@ extension LogStore {
             let index = first + UInt64(position)
             let file = files[Int(location.sequence - locations[0].sequence)]
             guard let entry = try window.entry(index, location, file) else {
-                // The segment may have been released and overwritten since the lookup.
+                // This is not corruption if the entry was released since the lookup, as its file may have been reused.
                 guard isReadable(index) else { return entries.isEmpty ? nil : entries }
                 throw .corrupt(
                     file: path(location.sequence), offset: UInt64(location.offset),

@@ -1,6 +1,7 @@
 // LogStore+Recovery.swift: opens a log, truncating a torn tail and rejecting corruption.
 // Belongs here: the steps and decisions of recovery. Never here: parsing (SegmentScan.swift).
-// Rule: only the last frame may be invalid, because nothing in a torn write was acknowledged.
+// The log's segment files hold frames, each the records of one synced write. A crash can tear only the last frame, in
+// which nothing was acknowledged, so it may be dropped. Any other invalid frame is corruption.
 
 /// The state that recovery accumulates to initialize a `LogStore`.
 struct RecoveredState {
@@ -11,7 +12,7 @@ struct RecoveredState {
     var spares: [LogSegment] = []
     var salt: UInt64?
     var tornTail: TornTail?
-    /// Old segments that were discarded because one of them is corrupt and a checkpoint covers them all.
+    /// Old segments to remove: a corrupt one and all before it, whose entries the database already contains.
     var retired: [LogSegment] = []
     var corruption: StorageError?
 }
@@ -21,8 +22,8 @@ extension LogStore {
     ///
     /// The caller must hold the data directory's lock. On return, everything that was recovered is durable.
     ///
-    /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment with no later
-    ///   entries is discarded, along with all earlier segments.
+    /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment that holds no
+    ///   entries after that index is discarded, along with all earlier segments.
     /// - Throws: `.corrupt` for any other corruption that a crash cannot explain; the log is then left unchanged.
     public static func open(
         disk: any Disk, directory: String, options: LogOptions, checkpointed: UInt64 = 0
@@ -81,7 +82,7 @@ extension LogStore {
                 try recover(scan, next: next, &found)
             } catch {
                 if case .incompatible = error { throw error }
-                // Discarding is safe: the next segment's first frame repeats the hard state and the newest intent.
+                // Discarding is safe: the next segment's first frame repeats the hard state and the checkpoint intent.
                 guard let next, next.baseIndex <= checkpointed else { throw error }
                 let corrupt = LogSegment(
                     sequence: scan.sequence, file: scan.file, size: scan.size, isCorrupt: true)
@@ -92,7 +93,6 @@ extension LogStore {
         try keepSpares(disk, directory, options, unused, after: used.last?.sequence, &found)
     }
 
-    /// Opens every segment file, in sequence order.
     private static func openSegments(
         _ disk: any Disk, _ directory: String, _ names: [String]
     ) throws(StorageError) -> [SegmentScan] {
@@ -127,7 +127,7 @@ extension LogStore {
         }
     }
 
-    /// Rejects a truncated segment; a crash cannot cause one, because files get their full size before their name.
+    /// Rejects a truncated segment; no crash causes that, as a file is renamed to a segment only at its full size.
     private static func checkSize(_ scan: SegmentScan, _ options: LogOptions) throws(StorageError) {
         let recorded = scan.header?.fileBytes ?? 0
         let expected = recorded > 0 ? recorded : UInt64(options.segmentBytes)
@@ -137,8 +137,9 @@ extension LogStore {
             reason: "the segment is truncated: it was created with \(expected) bytes")
     }
 
-    /// Rejects spares that may hide the loss of a used segment: a gap in the sequence numbers (which start at 1), or a
-    /// file truncated to less than a header.
+    /// Checks that the unused, preallocated segments ("spares") show no sign that a used segment was lost.
+    ///
+    /// The signs are a gap in the sequence numbers (which start at 1), and a file too short to have kept its header.
     private static func checkPrepared(
         _ unused: [SegmentScan], after last: UInt64?
     ) throws(StorageError) {
@@ -206,10 +207,10 @@ extension LogStore {
 
     /// Makes the log's tail on disk match what recovery read, which may have come from the page cache.
     ///
-    /// The last frame is rewritten: after a failed sync, the kernel may consider pages clean that never reached the
-    /// disk. A torn frame's first sector is zeroed, so that the tear is reported only once. Unreadable blocks after the
-    /// tail are zeroed too, which makes most disks remap them; otherwise read-ahead from earlier entries would fail.
-    /// Both kinds of zeroing are skipped on a full copy-on-write file system.
+    /// - The last frame is rewritten: after a failed sync, the kernel may treat unwritten pages as clean.
+    /// - A torn frame's first sector is zeroed, so that the tear is reported only once.
+    /// - Unreadable blocks after the tail are zeroed, which makes most disks remap them. Otherwise reading earlier
+    ///   entries would fail when it reads ahead.
     private static func repairTail(
         _ scan: SegmentScan, stop: Int, lastFrame: Int?, _ found: inout RecoveredState
     ) throws(StorageError) {
@@ -233,7 +234,8 @@ extension LogStore {
                     try file.write(zeroes, at: UInt64(block))
                 }
             } catch .full {
-                // A full copy-on-write file system. Skipping is safe: the next frame overwrites the torn sector.
+                // Only a full copy-on-write file system gets here. Zeroing can be skipped: the next frame overwrites
+                // the torn sector.
             }
             try file.rewriteAndSync(tail, at: UInt64(from))
         }
@@ -241,8 +243,9 @@ extension LogStore {
 
     /// Keeps the consecutive, fully readable unused segments as spares, and deletes the rest.
     ///
-    /// A segment that has a first frame but lost its header in a power failure is deleted too. If it were reused and
-    /// another power failure kept the new header but not the new frame, the old frame's stale vote would be restored.
+    /// A segment that has a first frame but lost its header in a power failure is deleted too. If it were reused, a
+    /// second power failure could persist the new header but not the new first frame. Recovery would then accept the
+    /// old frame, and restore the outdated vote in it.
     private static func keepSpares(
         _ disk: any Disk, _ directory: String, _ options: LogOptions,
         _ unused: [SegmentScan], after last: UInt64?, _ found: inout RecoveredState

@@ -15,8 +15,8 @@ extension LogStore {
     /// Durably makes the log continue from a snapshot; idempotent.
     ///
     /// If the log has the snapshot's last entry, all entries are kept. Otherwise all are discarded, and the log
-    /// continues after `index`. A term below the snapshot's is raised to it and the vote is cleared; a term is never
-    /// lowered. The commit index is raised to at least `index`. Call this before the writer thread starts.
+    /// continues after `index`. If the hard state's term is below `term`, it is raised and the vote is cleared. The
+    /// commit index is raised to at least `index`. Call this before the writer thread starts.
     ///
     /// - Throws: `corrupt` as in `checkAlignment`; `disk`, after which a restarted process may call this again.
     public func alignAfterSnapshot(index: UInt64, term: UInt64) throws(StorageError) {
@@ -31,7 +31,8 @@ extension LogStore {
             hardState.commit = max(hardState.commit, index)
             _ = try append([], hardState: hardState)
         }
-        // Usually one frame. If there are several, the order above makes a crash after any of them safe.
+        // This is usually one write. If a crash persists only the reset, the next startup calls this again and adds the
+        // hard state.
         while try flush() != nil {}
     }
 

@@ -1,4 +1,4 @@
-// LogStore+Waiting.swift: the waits of the log's writer and housekeeper threads.
+// LogStore+Waiting.swift: blocks the log's writer and housekeeper threads until they have work.
 // Belongs here: their wake-up conditions. Never here: the threads (LogWriter.swift), the work itself.
 
 extension LogStore {
@@ -21,7 +21,7 @@ extension LogStore {
         return !isStopping
     }
 
-    /// Waits until housekeeping is due; false when stopping.
+    /// Waits until a segment file must be preallocated or reclaimed; false when stopping.
     package func waitForHousekeeping() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

@@ -5,19 +5,21 @@
 
 /// A member's write-ahead log of entries, hard state and checkpoint intents, made durable in submission order.
 ///
+/// An intent lists the pages that a checkpoint is about to overwrite.
+///
 /// Three roles share the log, on separate threads or on a single one:
 /// - the caller (the replica loop) calls `append`, `truncate`, `reset` and `release`, which never wait for the disk,
 ///   and reads entries;
-/// - one writer calls `flush`;
-/// - one housekeeper calls `housekeep`.
+/// - one writer calls `flush`, which writes the queued records to a segment file as a frame, with one header and sync;
+/// - one housekeeper calls `housekeep`, which preallocates segments ("spares") and reclaims those no longer needed.
 ///
-/// A non-transient disk error is latched: the log fails permanently, and every later call throws that error.
+/// After a non-transient disk error the log fails permanently, and every later call throws that error.
 public final class LogStore: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var that does not name another owner.
     let disk: any Disk
     let directory: String
     let options: LogOptions
-    /// The salt from `options` for a new log, otherwise the salt stored on disk.
+    /// The random number in every frame header; from `options` for a new log, otherwise read from disk.
     let salt: UInt64
 
     /// Guards the mutable state below; never held across disk I/O.
@@ -63,7 +65,6 @@ public final class LogStore: @unchecked Sendable {
         segments = LogSegments(found)
     }
 
-    /// Runs `body` with `monitor` held.
     @inline(__always)
     func withLock<Value>(_ body: () -> Value) -> Value {
         monitor.lock()
@@ -77,7 +78,7 @@ public final class LogStore: @unchecked Sendable {
     /// The index of the last submitted entry, durable or not.
     public var lastIndex: UInt64 { withLock { submitted.lastIndex } }
 
-    /// The newest ticket whose records are durable.
+    /// The ticket (sequence number) of the newest submitted write that is durable.
     public var savedThrough: LogTicket { withLock { submitted.savedTicket } }
 
     /// The remaining preallocated space, and whether the disk is full.
@@ -104,7 +105,7 @@ public final class LogStore: @unchecked Sendable {
             + LogSegment.suffix
     }
 
-    /// The bytes left in a new segment after its header and its frame of hard state and intent; `monitor` is held.
+    /// The bytes free in a new segment, after its header and its copy of the hard state and intent; `monitor` is held.
     var freshCapacity: Int {
         let head = 2 * LogRecordHeader.bytes + LogHardState.payloadBytes + (savedIntent?.count ?? 0)
         return options.segmentBytes - LogLimits.sectorBytes - Self.frameBytes(head)

@@ -5,7 +5,7 @@
 internal import DequeModule
 
 struct LogLocation: Equatable {
-    /// Segment sequence in the upper half, byte offset in the lower: both are below 2^32.
+    /// The segment file's sequence number in the upper 32 bits, and the byte offset in that file in the lower 32.
     let packed: UInt64
 
     init(sequence: UInt64, offset: Int) {
@@ -24,7 +24,7 @@ struct LogTable {
     private(set) var baseTerm: UInt64
     /// The locations of the entries after `base`.
     private var locations: Deque<LogLocation> = []
-    /// Where each term begins, ascending; the first run may begin before `base`.
+    /// One run of entries for each term, ascending; the first run may begin before `base`.
     private var runs: [Run] = []
 
     private struct Run {

@@ -55,16 +55,18 @@ public struct LogTicket: Hashable, Comparable, Sendable {
 
 /// The settings of a log; they do not affect the file format.
 public struct LogOptions: Equatable, Sendable {
-    /// The size of new segments, a multiple of the sector size.
+    /// The size of new segments (the files of the log), a multiple of the sector size.
     public var segmentBytes: Int
     /// The maximum size of the in-memory write queue.
     public var queueBytesMax: Int
-    /// The disk space that background preallocation leaves free for other files; a segment that the writer needs
-    /// immediately may use this space.
+    /// The disk space left free for other files when a segment is preallocated before it is needed.
+    ///
+    /// A segment that a write needs immediately may use this space.
     public var freeBytesKept: UInt64
     /// A random number chosen by the caller and stored permanently in a new log.
     ///
-    /// Clients never see the salt, so they cannot craft a value that recovery would mistake for a frame.
+    /// Recovery recognizes the header of each write by the salt. Clients never see it, so they cannot craft a value
+    /// that recovery would mistake for a header.
     public var salt: UInt64
     /// Whether a marker file records the newest segment, so that the loss of that segment is detected.
     public var recordsLastSegment = false
@@ -94,7 +96,7 @@ public struct RecoveredLog: Equatable, Sendable {
     public var lastIndex: UInt64
     /// The term of the entry before `firstIndex`, 0 at the beginning of the log.
     public var termBeforeFirst: UInt64
-    /// The payload of the newest saved checkpoint intent.
+    /// The newest saved checkpoint intent, which lists the pages that the checkpoint was about to overwrite.
     public var checkpointIntent: [UInt8]?
     /// The torn write that recovery truncated, if any, for logging.
     public var tornTail: TornTail?
@@ -108,7 +110,7 @@ public struct TornTail: Equatable, Sendable {
     public var file: String
     /// The offset at which the log was truncated.
     public var offset: UInt64
-    /// The size of the torn frame according to its header.
+    /// The size of the interrupted write according to its header.
     public var bytes: UInt64
 }
 
@@ -120,9 +122,9 @@ public struct LogSpace: Equatable, Sendable {
     ///
     /// The caller then refuses requests that grow the store, and uses the preallocated space for all others.
     public var isFull: Bool
-    /// Whether a spare segment was deleted so that writes can continue on a full copy-on-write file system.
+    /// Whether a preallocated segment was deleted so that writes can continue on a full copy-on-write file system.
     ///
-    /// Until another segment can be preallocated, the remaining space is meant for operations that free space.
+    /// Until another can be preallocated, the caller should use the remaining space only for work that frees space.
     public var hasReleasedSpare: Bool
 
     /// Whether `bytes` of records fit into the log; always true unless the disk is full.

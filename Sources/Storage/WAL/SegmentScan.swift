@@ -1,4 +1,4 @@
-// SegmentScan.swift: reads one segment up to its first invalid frame.
+// SegmentScan.swift: reads one file of the log up to its first invalid frame (the records of one synced write).
 // Belongs here: parsing and verification. Never here: recovery decisions (LogStore+Recovery.swift).
 // Source: LogFormat.swift; Docs.docc/WAL.md explains how a torn write is distinguished from corruption.
 
@@ -8,7 +8,7 @@ struct SegmentScan {
     let path: String
     let sequence: UInt64
     let size: Int
-    /// Nil if the file has no valid header for its current name, as is the case for a spare.
+    /// Nil if the file has no valid header for its current name, as with a spare (a file kept ready for use).
     let header: LogSegmentHeader?
     /// The offsets of unreadable blocks, which appear as zeros in `window`.
     private(set) var unreadable: [Int] = []
@@ -121,8 +121,8 @@ struct SegmentScan {
 
     /// Verifies that no frame follows the invalid one at `stop`, which can therefore be treated as a torn write.
     ///
-    /// Frames are contiguous, so only the offset at which the next frame would start must be readable. Other unreadable
-    /// blocks are assumed to hold no frame.
+    /// Unreadable blocks are assumed to hold no frame, with one exception. Frames are contiguous, so the offset at
+    /// which the next frame would start must be readable.
     mutating func checkNothingFollows(_ stop: Int) throws(StorageError) {
         var offset = stop + LogLimits.sectorBytes
         while offset + LogFrameHeader.bytes <= size {
@@ -140,7 +140,9 @@ struct SegmentScan {
         try checkReadable(next, LogFrameHeader.bytes)
     }
 
-    /// Verifies that a file without a header was never in use; an interrupted rollover leaves at most the first frame.
+    /// Verifies that a file without a header was never in use, by checking that it has no second frame.
+    ///
+    /// A first frame proves nothing: it is written with the header, and a crash may have persisted only the frame.
     mutating func checkUnused() throws(StorageError) {
         do {
             try checkNothingFollows(LogLimits.sectorBytes)
@@ -150,7 +152,7 @@ struct SegmentScan {
         }
     }
 
-    /// Whether an unused file can serve as a spare: it is fully readable and has no frame from an interrupted rollover.
+    /// Whether an unused file can serve as a spare: it is fully readable and has no first frame left by a crash.
     func isFresh() throws(StorageError) -> Bool {
         var scan = self
         return try scan.frameHeader(at: LogLimits.sectorBytes) == nil && scan.unreadable.isEmpty
@@ -244,7 +246,7 @@ extension RecoveredState {
         case .checkpointIntent:
             intent = Array(payload)
         case .truncation where record.index < table.base:
-            // The truncation point is in a segment that has since been released, so the log now starts there.
+            // The entry at `record.index` was in a segment that has since been deleted, so no entry remains.
             table.reset(to: record.index, term: record.term)
         case .truncation:
             guard record.index <= table.last else { throw corrupt("cut after \(record.index)") }

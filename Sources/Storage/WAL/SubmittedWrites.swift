@@ -5,9 +5,9 @@
 ///
 /// Invariants:
 /// - Each entry directly follows `lastIndex`, with no lower term; no commit index is queued ahead of its entry.
-/// - Tickets are issued and saved in order, so `savedTicket <= lastTicket`.
-/// - `bytes` is the sum of the charges of the tickets after `savedTicket`.
-/// - No truncation or reset that is not durable yet discards an entry at or below `truncationFloor`.
+/// - Each write gets a ticket (a sequence number), and they are saved in order, so `savedTicket <= lastTicket`.
+/// - `bytes` is the sum of the charges (maximum sizes on disk) of the writes after `savedTicket`.
+/// - Entries at or below `truncationFloor` survive all truncations and resets that are still queued.
 struct SubmittedWrites {
     /// The records that the writer has not taken yet.
     private var pending = LogQueue()
@@ -15,7 +15,7 @@ struct SubmittedWrites {
     private var lastTerm: UInt64
     private(set) var lastTicket = LogTicket(0)
     private(set) var savedTicket = LogTicket(0)
-    /// The frame bytes of all appends that are not durable yet; at most `queueBytesMax` plus one append.
+    /// The total charge of the writes that are not durable yet; at most `queueBytesMax` plus one append.
     private(set) var bytes = 0
     /// The number of truncations and resets that are not durable yet.
     private var truncations = 0
