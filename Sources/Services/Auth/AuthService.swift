@@ -105,7 +105,7 @@ final class AuthService {
         }
     }
 
-    /// Responds from a linearizable read of the users and roles.
+    /// Responds to a call with a linearizable read of the users and roles.
     private func readAuth(
         _ call: any ServiceCall, _ method: Method,
         _ body: @escaping (AuthState, Caller?) throws(EtcdError) -> [UInt8]
@@ -129,7 +129,7 @@ final class AuthService {
     private func addUser(
         _ call: any ServiceCall, _ request: AuthUserAddRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        // Keep only the size: the encoded message contains the password.
+        // The closure below must capture only the size, because the encoded message contains the password.
         let byteCount = message.count
         var stored = request
         stored.password = ""
@@ -147,7 +147,7 @@ final class AuthService {
     private func changePassword(
         _ call: any ServiceCall, _ request: AuthUserChangePasswordRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        // Keep only the size: the encoded message contains the password.
+        // The closure below must capture only the size, because the encoded message contains the password.
         let byteCount = message.count
         var stored = request
         stored.password = ""

@@ -7,7 +7,7 @@ package import Member
 
 /// The kind of token that a login returns.
 package enum TokenKind: Sendable {
-    /// A random secret that the cluster stores until it goes unused for the TTL.
+    /// A random secret, which the cluster stores until it has been unused for `tokenTTLSeconds`.
     case simple
     /// A signed token that contains the user's name.
     case jwt(JWTProvider)
@@ -23,9 +23,9 @@ package struct AuthSettings: Sendable {
     package var bcryptCost: Int
     /// Whether the common name of a verified client certificate is a user's name (A13).
     package var trustsCertificates: Bool
-    /// Methods that this member allows without authentication, despite their access rule.
+    /// Methods that this member allows without authentication, even though they normally require it.
     package var anonymousMethods: [Method] = []
-    /// Kept in the settings so that all event loops of a member share the slots.
+    /// Limits concurrent password hashing; kept here so that all event loops of a member share one limit.
     let hashing = HashingSlots()
     /// Recently verified passwords; shared by all event loops.
     let passwords = PasswordCache()

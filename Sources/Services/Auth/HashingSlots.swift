@@ -1,6 +1,6 @@
-// HashingSlots.swift: limits concurrent password hashing, so that no host can occupy all slots.
+// HashingSlots.swift: limits concurrent password hashing; each running or queued hash takes one slot.
 // Belongs here: counting slots per host. Never here: the threads and their queue (ComputePool.swift).
-// An unauthenticated client can request any number of hashes; without a limit it could block all other logins.
+// An unauthenticated client can request any number of hashes, so without a per-host limit it could block other logins.
 
 internal import Member
 internal import Synchronization
@@ -18,7 +18,7 @@ final class HashingSlots: Sendable {
     private struct Usage {
         // Looked up by host, never iterated. Hosts without slots have no entry.
         var byHost: [String: Int] = [:]
-        /// Digests of the passwords that are being verified.
+        /// Digests of the passwords that are being compared with a stored hash.
         var compared: Set<[UInt8]> = []
         var count = 0
     }
@@ -54,14 +54,11 @@ final class HashingSlots: Sendable {
     }
 }
 
-/// The slot of one hashing job.
-///
-/// Calls hold it until the job is done, so its release shows that no call is waiting.
+/// The slot of one hashing job, which also counts the calls that wait for the job's result.
 package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?
     private let slots: HashingSlots
-    /// The number of calls that wait for the job.
     private let callers = Atomic(0)
 
     fileprivate init(of host: String, comparing password: [UInt8]?, in slots: HashingSlots) {
@@ -89,6 +86,6 @@ package final class HashingSlot: Sendable {
         return hasWaiters ? work() : nil
     }
 
-    /// Frees the slot; call this only if `use` is never called.
+    /// Frees the slot of a job that could not be queued; `use` frees the slot itself.
     func release() { slots.release(host, password) }
 }

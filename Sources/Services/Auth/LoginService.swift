@@ -2,8 +2,8 @@
 // Belongs here: verifying each password only once, issuing tokens. Never here: limits on hashing (HashingSlots.swift),
 // validating tokens (LoopAuth.swift). Source: Rules.md A3, A4, A14.
 //
-//   read index --(verified recently)----------------------> login through the log, or signature -> token
-//      \--> compared on another thread, once for all calls --/
+//   wait for a read index --> verify the password --> commit a login (simple token) or sign a JWT --> respond
+// A recently verified password is cached. Any other is hashed on another thread, once for all calls that sent it.
 //
 // Go's client logs in for each stream that it opens, and closes its watches if the login is refused.
 
@@ -30,7 +30,8 @@ final class LoginService {
     private func authenticate(
         _ call: any ServiceCall, _ request: AuthenticateRequest
     ) throws(CallFailure) {
-        // This error makes clients try the next member; after "no leader" they would abandon their watches.
+        // A stalled member cannot catch up with the log, so it refuses logins. It uses this particular error because
+        // clients then try the next member; after "no leader" they would abandon their watches.
         guard !context.status.isStalled else { throw CallFailure(.tooManyPasswords) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             guard try auth.isEnabled() else { throw CallFailure(.authNotEnabled) }
@@ -108,14 +109,14 @@ final class LoginService {
             let work: @Sendable () -> [UInt8]? = {
                 slot.use {
                     let isCorrect = matches()
-                    // Cache the result before the slot is freed, because polling loops then check the cache.
+                    // Cache the result before the slot is freed, or a polling loop could hash the password again.
                     if isCorrect { cache.add(digest, now: now) }
                     return [isCorrect ? 1 : 0]
                 }
             }
             let isAccepted = context.environment.compute(work) { [self] result in
                 check.slot = nil
-                // The job was skipped for lack of waiters, but a call may have joined since.
+                // Nil means that the job was skipped because no call was waiting. Retry: one may have joined since.
                 guard let result else { return compare(check) }
                 finish(check, result == [1] ? nil : .authenticationFailed)
             }
@@ -159,7 +160,7 @@ final class LoginService {
             guard provider.canSign else { throw CallFailure(.verifyOnlyKey) }
             let now = context.environment.wallClockSeconds
             let name = user.name
-            // Signing needs no hashing slot, because only a verified password gets this far.
+            // Signing is not subject to the per-host limit on hashing, because it requires a correct password.
             try replicaClient.compute(
                 call, { provider.sign(user: name, revision: revision, now: now) },
                 then: { [self] (token) throws(CallFailure) in

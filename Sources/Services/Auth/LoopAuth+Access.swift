@@ -1,6 +1,6 @@
 // LoopAuth+Access.swift: checks a call against its caller's permissions.
 // Belongs here: checks on local state. Never here: authentication (LoopAuth.swift), the requirements of methods
-// (AccessTable.swift), when a call waits for its token (API/RequestRouter+Access.swift). Source: Rules.md A4-A9.
+// (AccessTable.swift), delaying calls with unknown tokens (API/RequestRouter+Access.swift). Source: Rules.md A4-A9.
 
 internal import Etcd
 internal import Member
@@ -84,7 +84,7 @@ extension AuthState {
         case .nothing: return
         case .user, .alarm, .keys: _ = try checkUser(caller)
         case .root: try checkRoot(caller)
-        // The handler checks the requested user or role (A9); any request needs an authenticated caller.
+        // Only require a caller here. The handler checks that a non-root caller asks about its own user or role (A9).
         case .rootOrOwn: guard caller != nil else { throw .userNameEmpty }
         }
     }

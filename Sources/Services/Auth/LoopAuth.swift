@@ -16,7 +16,7 @@ final class LoopAuth {
         /// The call carries no credentials.
         case anonymous
         case caller(Caller)
-        /// The token names a log index that this member has not applied yet.
+        /// The token is unknown so far, but its login may be in a log entry that this member has not applied yet.
         case pending
     }
 
@@ -83,7 +83,7 @@ final class LoopAuth {
 
     // MARK: authentication
 
-    /// The caller of a request that has already had its chance to wait; an unknown token is now invalid.
+    /// Identifies the caller without waiting, so a token that is still `pending` counts as invalid.
     func caller(_ credentials: Credentials) throws(CallFailure) -> Caller? {
         switch try authenticate(credentials) {
         case .anonymous: return nil
@@ -132,7 +132,7 @@ final class LoopAuth {
         return String(text.dropFirst(scheme.count))
     }
 
-    // MARK: simple tokens: secret "." log index
+    // MARK: simple tokens, of the form "SECRET.INDEX", where INDEX is the log index of the login
 
     private func authenticateSimple(_ token: String, as given: String) throws(CallFailure)
         -> Authentication
@@ -171,7 +171,7 @@ final class LoopAuth {
             milliseconds: settings.tokenTTLSeconds * 1000 / AuthLimits.renewalsPerLifetime)
     }
 
-    // Best effort: if the renewal is lost, a later use of the token sends another.
+    // Asks the leader to restart the token's TTL. If the request is lost, a later use of the token sends another.
     private func renew(_ digest: [UInt8]) {
         _ = environment.submit(
             ReplicaRequest(

@@ -1,6 +1,6 @@
 // PasswordCheck.swift: the password verifications in progress on one event loop.
 // Belongs here: which calls share a check. Never here: hashing (PasswordHash.swift), scheduling (LoginService.swift).
-// When a member stops, its clients all log in elsewhere at once, mostly as the same user; they then share one hash.
+// When a member stops, its clients all log in elsewhere at once, mostly as one user. One bcrypt run then serves them.
 
 internal import Member
 
@@ -9,7 +9,7 @@ final class PasswordCheck {
     /// A call that waits for the result.
     struct Login {
         let call: any ServiceCall
-        /// The call's cost against `AuthLimits.loginsWaitingBytesMax`.
+        /// The bytes that the call counts against `AuthLimits.loginsWaitingBytesMax`.
         let byteCount: Int
         /// Called if the password is correct.
         let next: () throws(CallFailure) -> Void
@@ -17,11 +17,11 @@ final class PasswordCheck {
 
     /// Identifies the user and password (`PasswordCache.digest`).
     let digest: [UInt8]
-    /// The host of the first call, to which the hashing slot is charged.
+    /// The client host of the first call; the check counts against that host's limit in `HashingSlots`.
     let host: String
-    /// Runs bcrypt, which is slow.
+    /// Returns whether the password is correct; slow, because it runs bcrypt.
     let matches: @Sendable () -> Bool
-    /// Nil while another event loop is verifying the same password.
+    /// The slot of the hashing job; nil while another event loop is verifying the same password.
     var slot: HashingSlot?
     fileprivate(set) var logins: [Login] = []
     fileprivate var byteCount = 0
@@ -43,7 +43,8 @@ struct PasswordChecks {
 
     /// Adds a call to a new or existing check; returns false if too many logins are waiting.
     mutating func add(_ login: PasswordCheck.Login, to check: PasswordCheck) -> Bool {
-        // Each check has a guaranteed share, so that repeating one wrong password cannot block other logins.
+        // Even when the total limit is reached, each check may hold its own share. Otherwise a flood of logins with one
+        // wrong password would block all other logins.
         guard
             byteCount < AuthLimits.loginsWaitingBytesMax
                 || check.byteCount < AuthLimits.loginsWaitingShareBytes

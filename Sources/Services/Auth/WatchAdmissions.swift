@@ -1,10 +1,10 @@
-// WatchAdmissions.swift: which watches of an event loop were authorized by a state that may have been stale.
+// WatchAdmissions.swift: tracks the watches of an event loop that may have been authorized by stale permissions.
 // Belongs here: numbering them, and the read index that confirms them. Never here: checking or ending a watch.
 // Source: Rules.md W20.
 //
-// A watch starts without a quorum, so a lagging member authorizes it by old permissions. Until the member has applied
-// a read index that was requested after the watch started, the watch is checked again before it gets events. From
-// then on it is not checked any more, as in etcd.
+// Creating a watch needs no quorum, so a lagging member may authorize it by outdated permissions. A new watch is
+// therefore "unconfirmed", and is checked again before it gets events. It is confirmed once the member has applied a
+// read index that was requested after the watch started. A confirmed watch is never checked again, as in etcd.
 
 internal import Calls
 internal import Member
@@ -25,7 +25,7 @@ final class WatchAdmissions {
 
     func isConfirmed(_ admission: UInt64) -> Bool { admission <= confirmed }
 
-    /// Numbers a newly authorized watch; returns 0, which is always confirmed, on a single-node cluster.
+    /// Returns the number for a newly authorized watch; a sole voter cannot lag, so it returns 0 (always confirmed).
     func admit() -> UInt64 {
         guard !context.status.readsLocally else { return 0 }
         newest += 1

@@ -1,6 +1,6 @@
 // CoordinationService.swift: the handlers of the Lock and Election services.
 // Belongs here: short handlers. Never here: waiting (KeyQueue.swift), observing leaders (LeaderObservation.swift).
-// Source: Rules.md X1-X8; an internal call's error is returned as Unknown with the same text.
+// Source: Rules.md X1-X8. If an internal call fails, the client gets its error text with the gRPC code Unknown.
 
 internal import Calls
 internal import Etcd

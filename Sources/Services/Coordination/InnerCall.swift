@@ -12,7 +12,7 @@ final class InnerCall: ServiceCall {
     let load: ConnectionLoad?
     /// The address of the client on whose behalf the call is made.
     let remoteAddress: String?
-    /// The client's deadline; nil if the call should run however late.
+    /// The client's deadline; nil if the call has none.
     let expires: Tick?
     /// False for a cleanup call, whose result no client waits for.
     let isAwaited: Bool
@@ -23,7 +23,7 @@ final class InnerCall: ServiceCall {
     private var message: [UInt8] = []
     private var completion: ((Result<[UInt8], RPCStatus>) -> Void)?
 
-    /// - Parameter load: the load of the client's connection.
+    /// - Parameter load: the counter of pending requests on the client's connection.
     init(
         with credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
         expires: Tick?, isAwaited: Bool,
@@ -77,7 +77,7 @@ final class InnerWatch: ServiceCall {
     var credentials: Credentials { outer.credentials }
     var isOpen: Bool { onMessage != nil }
 
-    /// Passes back-pressure from the outer call's client on to the watch.
+    /// The outer call's unsent bytes, so that a slow client applies back-pressure to this watch.
     var bufferedBytes: Int { outer.bufferedBytes }
 
     func send(_ message: consuming [UInt8]) {
@@ -85,7 +85,7 @@ final class InnerWatch: ServiceCall {
         var pending = Optional((bytes, MemoryCharge(bytes.count, to: memory)))
         // Deferred, because `WatchHub` is in the middle of a delivery and the callback may close this watch.
         environment.later { [weak self] in
-            // Take the bytes out to free them now: an event loop releases its tasks only after all have run.
+            // Move the bytes out of the closure, which the event loop keeps until all its queued tasks have run.
             guard let (bytes, charge) = pending.take() else { return }
             withExtendedLifetime(charge) { self?.onMessage?(.success(bytes)) }
         }
@@ -135,7 +135,7 @@ extension RequestRouter {
         _ then: @escaping (Result<ReceivedWatchResponse, RPCStatus>) -> Void
     ) -> InnerWatch {
         var request = request
-        // A large revision then arrives as several complete messages; `InnerWatch` does not support `sendPart`.
+        // With fragments, a large revision arrives as several whole messages. `InnerWatch` cannot take one in parts.
         request.fragment = true
         let watch = InnerWatch(in: outer, context: context) { result in
             then(result.flatMap { RequestRouter.decodeResponse($0) })

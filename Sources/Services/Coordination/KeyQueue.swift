@@ -1,13 +1,13 @@
 // KeyQueue.swift: the wait queue of a lock or election; the owner of the oldest key holds the lock, or leads.
 // Belongs here: entering, waiting, leaving. Never here: the response on acquisition (CoordinationService.swift).
-// Source: Rules.md X1, X2, X4. The key is NAME/LEASE, put only if it is absent; keys are ordered by create revision.
+// Source: Rules.md X1, X2, X4. Each caller creates the key NAME/LEASE if absent. Create revisions order the queue.
 //
-//   entering --(own key is the oldest)--> first
-//      \--(an older key)--> waiting --(it was deleted: check again)--> first, if the own key still exists
-//   waiting --cancel, failure--> own key deleted
+//   entering --(the caller's key is the oldest)--> acquired
+//      \--(an older key exists)--> waiting --(no older key is left, and the caller's key still exists)--> acquired
+//   waiting --(cancel or failure)--> the caller's key is deleted
 //
-// Invariant: calls with the same lease share a key. Once that key is the oldest, any of those calls may hold the lock
-// through it, so none of them deletes it.
+// Invariant: calls with the same lease share a key. Once that key is the oldest, another of those calls may already
+// hold the lock, so a call that fails or is canceled must not delete the key.
 
 internal import Calls
 internal import Etcd
@@ -34,7 +34,7 @@ package final class KeyQueue {
     private let expiredMessage: String
 
     private var lease: Int64
-    /// Whether the server granted the lease, in which case no other call shares the key.
+    /// Whether the server granted the lease for this call alone, in which case no other call shares the key.
     private let hasServerLease: Bool
     private var key = Bytes()
     private var createRevision: Int64 = 0
@@ -120,8 +120,8 @@ package final class KeyQueue {
         if !response.succeeded, let existing = response.operations.first?.kvs.first {
             createRevision = existing.createRevision
         }
-        // The client canceled while the transaction ran. Keep the key if the lease is the client's: a retry with that
-        // lease may already be waiting, or holding the lock, through the same key.
+        // The client canceled while the transaction ran. If the client supplied the lease, keep the key: a retry with
+        // that lease shares the key, and may already be waiting or holding the lock.
         guard !isFinished else {
             if hasServerLease { leave() }
             return
@@ -225,8 +225,8 @@ package final class KeyQueue {
 
     /// Deletes the caller's key; if every attempt fails, the key lasts as long as its lease.
     ///
-    /// With a client's lease, the key is deleted only if an older key exists: otherwise another call with that lease
-    /// may already hold the lock. The deletion runs as `user`, because the caller's token may have expired.
+    /// If the client supplied the lease, the oldest key is not deleted, because another call with that lease may
+    /// already hold the lock. The deletion runs as `user`, because the caller's token may have expired.
     private func leave(attempt: UInt64 = 1) {
         guard createRevision != 0 else { return }
         var deletion = KeyQueue.deletion(of: key, createRevision)
@@ -254,7 +254,7 @@ package final class KeyQueue {
         }
     }
 
-    /// Requests fail during an election or under overload; the deletion is conditional, so retrying is safe.
+    /// The deletion can fail during a Raft election or under overload; it is conditional, so retrying is safe.
     private static let leaveAttemptsMax: UInt64 = 8
 
     // MARK: requests

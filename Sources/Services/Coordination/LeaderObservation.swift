@@ -2,8 +2,8 @@
 // Belongs here: reading the oldest key, then watching it. Never here: the queue (KeyQueue.swift).
 // Source: Rules.md X6.
 //
-//   reading --(a key exists)--> following its puts --(it was deleted)--> reading
-//   reading --(no key)--> awaiting the first put under the name --> reading
+//   read the oldest key --(found)--> send its value and each update --(the key is deleted)--> read again
+//   read the oldest key --(none)--> wait until a candidate creates a key --> read again
 
 internal import Calls
 internal import Etcd

@@ -1,4 +1,4 @@
-// LoopContext+Memory.swift: charges the requests of clients, and reports what is refused for lack of memory.
+// LoopContext+Memory.swift: counts client requests against the memory budget, and reports those that do not fit.
 // Belongs here: admission of a request. Never here: the thresholds (MemoryAccount.swift).
 
 package import Calls
@@ -6,7 +6,9 @@ internal import Etcd
 internal import Member
 
 extension LoopContext {
-    /// Charges a request's memory to its call, or refuses it; a tiny request is covered by the per-call charge.
+    /// Charges a request's memory to its call, or throws if it does not fit.
+    ///
+    /// A tiny request is not charged, because the fixed charge for every call covers it.
     ///
     /// - Parameter isLongLived: whether the client decides how long the call lasts, as with a lock.
     func admit(_ call: any ServiceCall, bytes: Int, isLongLived: Bool = false) throws(CallFailure) {
@@ -24,12 +26,12 @@ extension LoopContext {
         }
     }
 
-    /// Charges an HTTP request that the transport has admitted and a handler keeps; nil if it is small.
+    /// Charges an already admitted HTTP request for as long as the result is retained; nil for a tiny request.
     package func charge(request bytes: Int) -> MemoryCharge? {
         bytes > ClientMemory.tinyBytesMax ? MemoryCharge(bytes, to: memory.memory) : nil
     }
 
-    /// Admits and charges an HTTP request whose client decides how long it lasts; nil if it is small.
+    /// Charges a long-lived HTTP request, such as a watch, or throws if it does not fit; nil for a tiny request.
     package func charge(longLived bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
         guard bytes > ClientMemory.tinyBytesMax else { return nil }
         guard memory.admits(longLived: bytes, isLightlyLoaded: false) else {
@@ -39,14 +41,14 @@ extension LoopContext {
         return MemoryCharge(bytes, to: memory.memory, isLongLived: true)
     }
 
-    /// Whether metrics or a status report may be sent; these have priority over reads, as they explain a shortage.
+    /// Whether metrics or a status report fit in memory; they have priority over reads, to help diagnose a shortage.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
         memory.memory.record(.requestRefused, client: client)
         return false
     }
 
-    /// Reports a shortage, and returns the error that etcd's clients know for an overloaded server.
+    /// Records a memory shortage, and returns the error that etcd uses for an overloaded server.
     func refusal(_ shortage: MemoryShortage, of call: any ServiceCall) -> CallFailure {
         note(shortage, of: call)
         return CallFailure(.tooManyRequests)

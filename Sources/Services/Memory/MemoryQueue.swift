@@ -1,11 +1,11 @@
 // MemoryQueue.swift: reads that wait until there is memory for their responses.
 // Belongs here: their order and their deadline. Never here: the thresholds (MemoryAccount.swift).
-// Any thread may free memory, so the queue checks again at short intervals while it is not empty.
+// Any thread may free memory without notifying the queue, so the queue polls while it is not empty.
 
 internal import Calls
 internal import Member
 
-/// Confined to its event loop.
+/// The waiting reads of one event loop; confined to that loop.
 final class MemoryQueue {
     private struct Waiter {
         let call: any ServiceCall
@@ -28,7 +28,7 @@ final class MemoryQueue {
         )
     }
 
-    /// Calls `resume` once `fits` is true, or with false when the call has waited too long.
+    /// Calls `resume` with true once `fits` returns true, or with false when the call has waited too long.
     func wait(
         _ call: any ServiceCall, until fits: @escaping () -> Bool,
         resume: @escaping (_ hasMemory: Bool) -> Void
@@ -50,7 +50,7 @@ final class MemoryQueue {
             let now = environment.now
             var remaining: [Waiter] = []
             for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
-                // Resumed reads take time, and the loop's other connections need their turn.
+                // Resuming a read runs it, so limit the time spent here; the loop must also serve other connections.
                 let hasTime = environment.now.since(now) < ReadPacer.stepMilliseconds
                 let hasMemory = hasTime && waiter.fits()
                 if hasMemory || waiter.deadline <= now {

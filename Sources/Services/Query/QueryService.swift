@@ -1,4 +1,4 @@
-// QueryService.swift: runs SQL queries on this member's state; background threads wait for the worker process.
+// QueryService.swift: runs SQL queries on this member's state, each in a separate worker process.
 // Belongs here: permissions, the deadline, flow control, the status. Never here: what SQL may read (Query/).
 
 internal import Calls
@@ -13,7 +13,7 @@ package final class QueryOperation {
     let query: Query
     /// Whether a background thread is waiting for the next part of the result.
     var isReading = false
-    /// The memory of the worker process, which counts against the member's cgroup.
+    /// Reserves memory for the worker process, which counts against this member's cgroup limit.
     let charge: MemoryCharge
 
     init(_ call: any ServiceCall, _ query: Query, charge: MemoryCharge) {
@@ -45,7 +45,7 @@ final class QueryService {
 
     private func begin(_ call: any ServiceCall, _ sql: String) throws(CallFailure) {
         let sqliteBytes = context.queries.memoryBytesMax
-        // The worker's process, SQLite's memory, and one row on both sides of the socket.
+        // Estimate: 2 MiB for the worker process, SQLite's limit, and one row on each side of the worker's socket.
         let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.memory.capacity / 3)
         guard context.memory.admitsLarge(bytes),
             context.queries.isIdle
@@ -61,8 +61,8 @@ final class QueryService {
         } catch {
             throw CallFailure(status(of: error))
         }
-        // The check on arrival may have seen an older state. This check runs after the query's state is pinned, so it
-        // sees every auth change that precedes the data.
+        // Check the permission again, because the check on arrival may have used an older state. `Query` has now pinned
+        // the state that it reads, so this check sees every auth change up to that state.
         let view = try context.reading { _, view in view }
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
@@ -78,7 +78,7 @@ final class QueryService {
         advance(operation)
     }
 
-    /// Checks periodically that the pinned state does not keep too many page versions in memory.
+    /// Periodically checks the query, and fails it if its pinned state keeps too many old page versions in memory.
     private func monitor(_ operation: QueryOperation) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) {
             [self, weak operation] in

@@ -1,5 +1,5 @@
 // RequestRouter+V2.swift: API v2 on one event loop; writes go to the leader, and reads are served locally.
-// Belongs here: authorization and request routing. Never here: the tree (Member/V2), forms (Server/HTTP).
+// Belongs here: authorization, routing. Never here: the v2 key tree (Member/V2), parsing HTTP forms (Server/HTTP).
 
 package import Calls
 package import Etcd
@@ -13,7 +13,7 @@ package struct V2Client {
     let remoteAddress: String?
     /// The authenticated v2 user; nil if there is none.
     let login: V2Login?
-    /// The discovery token that the client presented, if any.
+    /// The client's cluster discovery token, if any, which gives access to that token's directory.
     private(set) var token: V2Token?
 
     package init(
@@ -76,7 +76,7 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
         let call = callV2(client) { (result: Result<V2Response, RPCStatus>) in
-            // A leader of a release without API v2 mistakes the command for a lease expiry.
+            // A leader on a release without API v2 decodes the command as a lease expiry, and so returns this error.
             let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
             completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }
@@ -134,7 +134,7 @@ extension RequestRouter {
         }
     }
 
-    /// Reads a node, and reports a list that is too large, which is the only internal error of a read.
+    /// Reads a key or directory; `raftInternal` can only mean a listing that is too large, which is recorded as such.
     private func read(
         _ path: V2Path, isRecursive: Bool, from reader: V2Reader, for client: V2Client
     ) throws(V2Failure) -> V2Response {
@@ -165,7 +165,7 @@ extension RequestRouter {
         }
         do throws(StorageError) {
             return try context.store.readSingleStatement { (keys, view) throws(StorageError) in
-                // If v3 auth has just changed, the general path checks permissions.
+                // The closure detects a change of v3 auth since the check above; the result is then nil.
                 try V2Reader(keys.tree).plainResponse(at: path) { auth.isCurrent(view()) }
             }
         } catch {
@@ -191,7 +191,7 @@ extension RequestRouter {
         try readingV2(need, by: client) { _ throws(V2Failure) in .empty }
     }
 
-    /// - Returns: the pending call if the read has to wait; nil if `completion` was already called.
+    /// Runs the read `body`; returns the pending call if it has to wait, or nil if `completion` was already called.
     func respondV2(
         isLinearizable: Bool, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void,
@@ -243,7 +243,7 @@ extension RequestRouter {
             if !isAdministrator { try reader.check(need, client.login) }
             return try body(reader)
         }
-        // The state that was read may be newer than the v3 permissions checked above.
+        // Check again, because the read may have seen a newer state than the v3 check above.
         try admitV2(client, reading: view)
         return response
     }

@@ -8,7 +8,7 @@ package import Member
 internal import Storage
 
 extension RequestRouter {
-    /// A v2 user's name and password hash, which is empty for an unknown user; nil if v2 auth is disabled.
+    /// Looks up a v2 user's password hash, which is empty for an unknown user; returns nil if v2 auth is disabled.
     func userV2(_ name: [UInt8]) throws(CallFailure) -> V2Login? {
         guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, _) throws(StorageError) in
@@ -25,7 +25,7 @@ extension RequestRouter {
         }
     }
 
-    /// Reads users, roles or the auth status; only the auth status needs no root role.
+    /// Reads users, roles or the auth status; reading users or roles requires the root role.
     package func readV2(
         _ account: V2Account, by client: V2Client,
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
@@ -55,7 +55,7 @@ extension RequestRouter {
             }
             // Authorize first, so that unauthorized clients cannot cause parsing or hashing.
             let verdict = try authorizeV2(.root, by: client)
-            // A list of short names takes ten times its size once it is parsed.
+            // Limit the body's size, because a JSON list of short names takes ten times as much memory once parsed.
             guard verdict.refusal != nil || body?.count ?? 0 <= context.limits.responseBytesMax / 8
             else {
                 context.note(.tooLarge, of: call)
@@ -89,7 +89,7 @@ extension RequestRouter {
         }
     }
 
-    /// Parses and validates a body in etcd's order; a returned user still has its plaintext password.
+    /// Parses a body, and runs etcd's checks in etcd's order; a returned user still has its plaintext password.
     private static func change(
         _ account: V2Account, _ body: [UInt8]?
     ) -> Result<(command: V2Command, user: V2User?), V2AccountRefusal> {

@@ -17,12 +17,12 @@ package enum V2Refusal: Error {
     case failure(RPCStatus)
 }
 
-/// Authenticates v2 clients, and caches the v3 tokens of their passwords; confined to its event loop.
+/// Authenticates v2 clients; confined to its event loop.
 package final class V2Logins {
     private let router: RequestRouter
-    /// Keyed by a digest of the Authorization header; looked up, never iterated.
+    /// The v3 token from each login with Basic credentials, keyed by a digest of the header; never iterated.
     private var tokens: [[UInt8]: String] = [:]
-    /// The auth revision of `tokens`; a change clears the cache, because a JWT does not reflect a password change.
+    /// The auth revision of `tokens`; a new one clears them, or an old password would keep working through its JWT.
     private var revision: UInt64 = 0
 
     private static let tokensMax = 1000

@@ -1,5 +1,5 @@
-// V2Ticker.swift: prompts the leader to expire API v2 keys.
-// Belongs here: when to prompt. Never here: which keys expire; the leader's clock decides (Member/V2, V2Expiry.swift).
+// V2Ticker.swift: sends the leader a command to expire API v2 keys when one is due.
+// Belongs here: when to send it. Never here: which keys expire; the leader's clock decides (Member/V2, V2Expiry.swift).
 // One event loop per member polls twice a second, and reads the store only if the applied index has changed.
 
 internal import Etcd
@@ -14,11 +14,11 @@ package final class V2Ticker {
     private var lastReadIndex: UInt64 = 0
     private var term: UInt64 = 0
     private var nextExpiry: Int64?
-    /// The last persisted time of the v2 tree, and when this member first saw it.
+    /// The last persisted value of the leader's expiry clock, and when this member first saw that value.
     private var written: (time: Int64, seen: Tick)?
 
     private static let intervalMilliseconds: UInt64 = 500
-    /// Followers prompt too, after this extra delay, because the leader may not serve API v2 itself.
+    /// Followers send the command too, after this extra delay, because the leader may not serve API v2 itself.
     private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
     /// - Parameter reportLeader: called on each poll with the leader's ID, or 0 if there is no leader.
@@ -44,11 +44,11 @@ package final class V2Ticker {
             read(now)
         }
         guard let nextExpiry, let written, context.status.leader != 0 else { return }
-        // A new leader's expiry clock starts with its first command, so it sends one at once.
+        // A new leader's expiry clock starts only with its first v2 command, so the leader sends one at once.
         let isNewTerm = context.status.term != term
         let time = written.time + Int64(now.since(written.seen)) * 1_000_000
         let isLeading = context.status.leader == context.identity.memberID
-        // The leader may run a release without API v2, which cannot expire keys.
+        // Send nothing to a leader that may run a release without API v2, because it could not execute the command.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
         let due =
             min(nextExpiry, written.time + V2Limits.timeLagMax)

@@ -1,7 +1,7 @@
 // V2Watches.swift: the watches of API v2 on one event loop.
 // Belongs here: registering watches, delivering events. Never here: matching events (V2WatchFilter), HTTP.
-// The loop asks the replica for one notification of the next published state, and then reads the stored events. This
-// works on any member and across leader changes, and costs nothing while there are no watches.
+// While it has watches, the loop asks the replica to notify it of the next published state, and then reads the new
+// events from the store. This works on any member and across leader changes, and costs nothing without watches.
 
 internal import Calls
 internal import Etcd
@@ -40,10 +40,10 @@ package final class V2Watches {
     private var watches: [[UInt8]: [V2Watch]] = [:]
     /// The index of the next event to deliver.
     private var next: Int64 = 0
-    /// Whether every watch was created while v3 auth was enabled.
+    /// Whether v3 auth was enabled when each of the watches was created, so that all passed its check.
     private var areAuthorized = false
     private let admissions: WatchAdmissions
-    /// The watches that are checked again before they get events, oldest first.
+    /// The watches that a lagging member may have authorized wrongly, oldest first; rechecked before they get events.
     private var unconfirmed: [Admission] = []
 
     private struct Admission {
@@ -102,7 +102,7 @@ package final class V2Watches {
         )
         watch.clientAddress = client.remoteAddress ?? ""
         begin(response.index, watch)
-        // If the replay was cut short, the client watches again from the index after the last event.
+        // If the replay hit its size limit or the client is too slow, end the watch; the client resumes it.
         let shouldContinue = history.allSatisfy(send) && byteCount < Self.historyBytesMax
         guard shouldContinue, isStream || history.isEmpty else {
             end()
@@ -157,11 +157,11 @@ package final class V2Watches {
         router.context.status.notifyOnNextPublish(loop: router.context.loop)
         do throws(CallFailure) {
             let shouldContinue = try router.context.reading { (keys, view) throws(StorageError) in
-                // Permissions are checked after the state with the events is pinned.
+                // Check permissions inside the read, so that they are at least as new as the events.
                 let isEnabled = Result { () throws(CallFailure) in
                     try router.auth.isEnabled(reading: view)
                 }
-                // If v3 auth was enabled since, finish all watches; authorized clients retry with credentials.
+                // End all watches if v3 auth was enabled after one began; clients must retry with credentials.
                 guard areAuthorized || isEnabled == .success(false) else { return false }
                 endUnauthorized()
                 return try deliverEvents(of: V2Reader(keys.tree))
@@ -169,12 +169,14 @@ package final class V2Watches {
             guard shouldContinue else { return endAll() }
             confirm()
         } catch {
-            // The clients can resume on another member.
+            // The store could not be read. The clients can resume on another member.
             endAll()
         }
     }
 
-    /// Returns false if undelivered events have left the history; a client that resumes from them gets an error.
+    /// Delivers the new events; returns false if some were already trimmed from the event history.
+    ///
+    /// The caller then ends all watches, and a client that resumes from a trimmed index gets an error.
     private func deliverEvents(of reader: V2Reader) throws(StorageError) -> Bool {
         let response = try respondingV2 { () throws(V2Failure) in
             try reader.forEachEvent(from: next) { event in
@@ -191,7 +193,7 @@ package final class V2Watches {
         for path in paths(of: event) {
             for watch in watches[path] ?? []
             where event.index >= watch.next && watch.interest.includes(event, isPast: false) {
-                // Without memory the watch is closed, and its client retries from the same index.
+                // If the event does not fit in memory, close the watch; its client retries from the same index.
                 let memory = router.context.memory
                 let fits = memory.admits(response: event.body.count)
                 if !fits { memory.memory.record(.watchRefused, client: watch.clientAddress) }

@@ -1,34 +1,34 @@
-// CatchUpStep.swift: one pass over a part of the history, shared by several watches that are behind.
+// CatchUpStep.swift: one bounded scan of the key history (a "step"), shared by watches that still need past events.
 // Belongs here: reading, matching, encoding each event once. Never here: choosing the watches, sending
 // (WatchHub+CatchUp.swift).
-// Source: Rules.md W4, W8-W10; event.go of Kubernetes' apiserver, which fails without a previous value.
-// Invariant: a step covers only whole revisions, so all its watches can continue from the same one. A large revision
-// takes several turns of the event loop.
+// Source: Rules.md W4, W8-W10; event.go of Kubernetes' apiserver, which fails if an event lacks its previous value.
+// Invariant: a step covers only whole revisions, so all its watches can continue from the same revision. A step that
+// reaches a limit within a large revision pauses, and reads the rest in later turns of the event loop.
 
 internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// The events that one catch-up step finds; each watch's `pending` holds the indexes of its events.
+/// The events that one catch-up step finds; each watch's `pending` holds its indexes into `events`.
 final class CatchUpStep {
     /// The watches that the step reads for; after reading, those whose events are not yet sent.
     ///
     /// No watch's `nextRevision` is below the step's first revision.
     var watchers: [Watcher]
-    /// Whether the step starts at the longest-waiting watch rather than the one furthest behind; set by the hub.
+    /// Whether the step starts at the longest-waiting watch rather than the one furthest behind; set by `WatchHub`.
     var isOutOfTurn = false
     /// Where reading starts, or resumes after a pause.
     private(set) var position: PackedRevision
     /// Whether the step paused within a revision, which it must finish before any event is sent.
     private(set) var isPaused = false
-    /// In the order found; a change may appear twice, with and without its previous value.
+    /// The events in the order found; a change may be encoded twice, with and without its previous value.
     private(set) var events: [EncodedEvent] = []
     private(set) var eventBytes = 0
     /// The first revision that the step did not cover.
     private(set) var nextRevision: Int64
     private(set) var changesRead = 0
-    /// The last revision that matched a watch; only this revision can be large.
+    /// The last revision that matched a watch; only it can exceed the size limits, because the step ends after it.
     private var matchedRevision: Int64 = -1
     /// The index in `events` at which `matchedRevision` starts.
     private var matchedStart: Int32 = 0
@@ -105,7 +105,7 @@ final class CatchUpStep {
                 if watchers.contains(where: { $0.nextRevision < current }) {
                     return endBeforeCurrentRevision()
                 }
-                // The earlier revisions matched only removed watches; stopping here would advance no watch.
+                // Only removed watches matched the earlier revisions, so go on: stopping would advance no watch.
                 revisions = 1
             }
             try offer(cursor, reader)
@@ -133,7 +133,7 @@ final class CatchUpStep {
         watchers.removeAll { $0.isCanceled }
     }
 
-    /// Keeps the events for the watches in `waiting`, and releases all other watches.
+    /// Restricts the step to the watches in `waiting`, which have yet to be sent its events.
     func keep(for waiting: [Watcher]) {
         watchers = waiting
         recipients = []
@@ -172,7 +172,8 @@ final class CatchUpStep {
         }
         guard !recipients.isEmpty else { return }
         if heldBytes > bytesMax, matchedRevision == revision {
-            // This revision alone fills the step. Watches that have part of it stream it; the rest use a later step.
+            // This revision alone exceeds the step's memory limit. A watch that already matched some of its events gets
+            // it streamed by a `RevisionTransfer`. The other recipients wait for a later step.
             for watcher in recipients {
                 if !watcher.pending.isEmpty {
                     (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)
@@ -191,7 +192,7 @@ final class CatchUpStep {
         var plain: Int32?
         var full: Int32?
         for watcher in recipients {
-            // A watch that holds all the matches is never postponed, so that every step makes progress.
+            // At the limit on matches, postpone the watch, unless all matches are its own: one watch must advance.
             guard matchCount < matchesMax || matchCount == watcher.pending.count else {
                 postpone(watcher)
                 continue
@@ -229,7 +230,7 @@ final class CatchUpStep {
         index.remove(watcher)
     }
 
-    // If false, one encoding serves watches with and without `prev_kv`.
+    // Whether a change has a previous value; if not, one encoding serves watches with and without `prev_kv`.
     static func hasPrevious(_ cursor: ChangeCursor, _ record: KeyRecord) -> Bool {
         #if SIMULATION
             if ServerBug.watchPreviousLost.isPlanted { return false }

@@ -1,6 +1,7 @@
 // RevisionTransfer.swift: reads the events of one large revision for one watch, a part at a time.
 // Belongs here: measuring and encoding them. Never here: flow control and failures (WatchHub+Transfer.swift).
-// Source: Rules.md W10, W12. A gRPC message starts with its length, so the revision is read twice.
+// Source: Rules.md W10, W12. A gRPC message starts with its length, so the revision is read twice: first to measure the
+// events, then to send them.
 
 internal import Etcd
 internal import Member
@@ -27,7 +28,7 @@ final class RevisionTransfer {
     /// Whether the second pass, which sends the events, has read them all.
     var isRead: Bool { position == nil }
 
-    /// Measures the next events.
+    /// Continues the first pass, which adds up the size of the events; sets `isMeasured` at the end.
     func measure(_ reader: KeyReader) throws(StorageError) {
         var byteCount = 0
         try read(reader) { event in
@@ -39,7 +40,7 @@ final class RevisionTransfer {
         (isMeasured, position) = (true, PackedRevision(main: revision))
     }
 
-    /// The next events: as many as fit into `bytesMax`, or a single larger one; none if the step found none.
+    /// The next events: as many as fit into `bytesMax`, or a single larger one; may be empty before `isRead` is true.
     func nextEvents(_ reader: KeyReader, bytesMax: Int) throws(StorageError) -> [EncodedEvent] {
         var events: [EncodedEvent] = []
         var byteCount = 0
@@ -57,7 +58,7 @@ final class RevisionTransfer {
 
     private enum Demand { case more, enough, refused }
 
-    /// Passes the watch's events to `take`, for one step at most.
+    /// Passes the watch's next events to `take`, until `take` wants no more or this call's work limit is reached.
     private func read(_ reader: KeyReader, _ take: (EncodedEvent) -> Demand) throws(StorageError) {
         guard let start = position else { return }
         let bound = reader.stepBound

@@ -2,11 +2,11 @@
 // Belongs here: scheduling steps, sending their events. Never here: reading the history (CatchUpStep.swift),
 // live delivery (WatchHub.swift). Source: Rules.md W4, W6, W10, W19.
 //
-// Watches that are behind share their reads, as in etcd: a step starts at the watch furthest behind, and the others
-// join when it reaches their revisions. Some steps start at the longest-waiting watch instead, so that one watch far
-// behind cannot starve the rest. A step's events are kept until every watch has received them, because one revision may
-// exceed what a turn can send or a stream can buffer. A revision too large to read in one turn is read over several,
-// and none of its events is sent until all are read.
+// A "step" is one bounded scan of the history, which the watches that are behind share, as in etcd. It normally starts
+// at the watch furthest behind, and the others join when it reaches their revisions. An "out-of-turn" step starts at
+// the longest-waiting watch instead, so that one watch far behind cannot starve the rest.
+// A step's events are kept until every watch has received them, because one revision may exceed what a turn can send or
+// a stream can buffer. A very large revision is read over several turns, and is sent only once it is complete.
 
 internal import Calls
 internal import Etcd
@@ -30,8 +30,8 @@ extension WatchHub {
 
     private func continueReading(through delivered: Int64) {
         if let pausedStep { return read(pausedStep) }
-        // `drained` resumes watches on congested streams. A watch with pending events is waiting for memory, and gets
-        // those events from `undeliveredStep`.
+        // Skip watches on congested streams, which `drained` resumes later. Also skip watches with pending events: they
+        // are waiting for memory, and will get those events from `undeliveredStep`.
         let ready = Array(
             behind.lazy.filter { $0.canCatchUp && !$0.awaitsTransfer && $0.pending.isEmpty }.prefix(
                 watchesPerStep))
@@ -45,7 +45,7 @@ extension WatchHub {
         )
         step.isOutOfTurn = start != lowest
         read(step)
-        // More watches per step share more reading, but each advances less if the step hits its byte limit.
+        // More watches in a step share more reading, but reach its byte limit sooner, so that each advances less.
         let wanted = step.isFullOfBytes ? ready.count / 2 : ready.count * 2
         watchesPerStep = min(
             max(wanted, WatchLimits.catchUpWatchesMin), WatchLimits.catchUpWatchesMax)
@@ -65,7 +65,7 @@ extension WatchHub {
         }
     }
 
-    /// Makes the watches that have caught up live, and removes canceled ones.
+    /// Moves the watches that have caught up to live delivery, and removes canceled ones.
     private func enterLive(after delivered: Int64) {
         behind.removeAll { watcher in
             guard !watcher.isCanceled else { return true }
@@ -91,7 +91,7 @@ extension WatchHub {
             let overtaken = step.watchers.filter { !$0.isCanceled && $0.nextRevision < compacted }
             for watcher in step.watchers { watcher.pending = [] }
             end(overtaken) { watcher in
-                // W6: no cancel reason and no header revision, only the revision to resume from.
+                // As in etcd (W6), the response has only the revision to resume from: no reason, no header revision.
                 var head = WatchResponseHead(header: header(0), watchID: watcher.id)
                 head.compactRevision = compacted
                 return head
@@ -145,8 +145,8 @@ extension WatchHub {
             #if SIMULATION
                 if ServerBug.watchLosesSwitch.isPlanted { watcher.nextRevision += 1 }
             #endif
-            // The header has the step's last revision, which in an idle store is the current one. Some clients resume
-            // after that revision when their stream breaks, as does etcd's proxy when it merges two watches.
+            // The header carries the step's last revision, which in an idle store is the current one. Some clients
+            // resume after that revision when their stream breaks, as does etcd's proxy when it merges watches.
             send(events, at: next - 1, to: watcher)
             byteCount += events.byteCount
         }
@@ -176,7 +176,7 @@ extension WatchHub {
         }
     }
 
-    // Retries after a delay, because a corrupt page can take a while to repair.
+    // Retries the watches whose events could not be read, after a delay: a corrupt page can take a while to repair.
     func scheduleRetry() {
         guard !isRetryScheduled else { return }
         isRetryScheduled = true

@@ -9,9 +9,9 @@ internal import Storage
 extension WatchHub {
     /// Responds to a progress request once all watches of the stream have reached the newest revision (W15, W16).
     ///
-    /// etcd responds immediately or never. Here the request waits, because even a new watch lags until this loop
-    /// receives the newest events, and the client may not ask again. Kubernetes waits for this response before each
-    /// list, after reading the newest revision.
+    /// etcd responds at once if the watches have caught up, and otherwise never. Here the request waits instead: even a
+    /// new watch lags until this loop receives the newest events, and the client may not ask again. Kubernetes depends
+    /// on the response: before each list, it reads the newest revision and waits for progress to reach it.
     func progress(on stream: WatchStream) throws(StorageError) {
         let newest = max(try store.state().revision, delivered ?? 0)
         guard stream.watchers.count > Self.immediateProgressWatchesMax else {
@@ -24,7 +24,7 @@ extension WatchHub {
         }
     }
 
-    /// A request visits every watch, so on a stream with more, pipelined requests share one response.
+    /// Above this many watches on a stream, requests are coalesced, because each request has to visit every watch.
     private static let immediateProgressWatchesMax = 256
 
     private func requestProgress(through newest: Int64, on stream: WatchStream) {

@@ -1,6 +1,7 @@
 // WatchHub+Send.swift: turning events into responses, each event encoded once for all watches.
 // Belongs here: encoding, fragments, congestion. Never here: matching events to watches (WatchHub.swift).
-// Source: Rules.md W8, W10-W12, W19.
+// Source: Rules.md W8, W10-W12, W19. A watch that cannot take its events now "falls behind": it reads them from the
+// store later (WatchHub+CatchUp.swift).
 
 internal import Calls
 internal import Etcd
@@ -26,10 +27,10 @@ extension WatchHub {
         stream.call.send(writer.take())
     }
 
-    /// Sends each watch in `touched` its pending events of a batch.
+    /// Sends each watch in `touched` the events of `batch` that its `pending` array lists.
     func send(_ batch: EventBatch, to touched: [Watcher]) {
         var encoder = BatchEncoder(batch: batch, store: store, bytesMax: limits.stepBytesMax)
-        // Both arrays are reused across watches; between batches a watch keeps its capacity only if that is small.
+        // Both arrays are reused to avoid allocations. A watch's `pending` keeps its buffer only if that is small.
         var eventIndexes: [Int32] = []
         var fields: [EncodedEvent] = []
         var isTurnFull = false
@@ -88,7 +89,7 @@ extension WatchHub {
     /// Cancels a watch whose events of one revision do not fit into a message.
     func cancelTooLarge(_ watcher: Watcher) {
         memory.memory.record(.tooLarge, client: watcher.stream.call.address)
-        // The header has no revision, because the client has not received this one.
+        // Put no revision in the header, or the client could assume that it has received this revision's events.
         var head = WatchResponseHead(header: header(0), watchID: watcher.id)
         head.cancelReason = EtcdError.responseTooLarge.rawValue
         end(watcher, head)
@@ -127,9 +128,9 @@ extension WatchHub {
         let wasBelowMinimum = turnBytes <= limits.turnBytesMin
         turnBytes += max(byteCount, WatchLimits.responseBytesMin)
         unreadBytes += byteCount
-        // Most turns stay below `turnBytesMin`, so a reset is scheduled only when that threshold is crossed.
+        // Schedule a reset of `turnBytes` only when it crosses `turnBytesMin`, which spares most turns that work.
         guard wasBelowMinimum, turnBytes > limits.turnBytesMin else { return }
-        // Use `step`, because more turns may run before the loop polls its connections.
+        // `step` runs after the loop has polled its connections; a task from `later` could run before that.
         environment.step { [self] in turnBytes = 0 }
     }
 
@@ -156,9 +157,9 @@ private struct BatchEncoder {
     let store: LoopStore
     private var plain: [EncodedEvent?]
     private var full: [EncodedEvent?]
-    /// The budget for reading previous values; nil before the first read.
+    /// The work limit for reading this batch's previous values from the store; nil before the first read.
     private var bound: ReadBudget?
-    /// Set when a budget is exhausted or a read fails; watches that need more previous values then fall behind.
+    /// Set when `bound` or `bytesLeft` is used up, or a read fails; no more previous values are read after that.
     private var hasReadEnough = false
     /// The remaining memory for events with previous values.
     private var bytesLeft: Int
@@ -179,7 +180,7 @@ private struct BatchEncoder {
     ) -> Bool {
         fields.removeAll(keepingCapacity: true)
         do throws(StorageError) {
-            // Shortcut: if reading stopped within this revision, its last event is missing.
+            // Fail early: if reading stopped within this revision, the last event lacks its previous value.
             if hasReadEnough, let last = eventIndexes.last,
                 try event(Int(last), withPrevious: withPrevious) == nil
             {
@@ -192,7 +193,7 @@ private struct BatchEncoder {
             }
             return true
         } catch {
-            // The watch falls behind, and the catch-up step hits and reports the same error.
+            // No need to report the error: the watch falls behind, and catching up will hit and report it again.
             hasReadEnough = true
             return false
         }

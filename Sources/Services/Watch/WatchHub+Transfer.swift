@@ -2,8 +2,9 @@
 // Belongs here: flow control, and what interrupts a transfer. Never here: reading (RevisionTransfer.swift).
 // Source: Rules.md W6, W10, W12.
 //
-// A transfer monopolizes its stream: a message cannot be interrupted, and the Go client joins consecutive fragments.
-// The stream's other watches fall behind meanwhile. No state is pinned, so a compaction can overtake a transfer.
+// Nothing else may be sent on the stream during such a transfer: a message cannot be interrupted, and the Go client
+// joins consecutive fragments. The stream's other watches therefore catch up afterward. A transfer pins no state of the
+// store, so a compaction can remove the revision before all of it is sent.
 
 internal import Calls
 internal import Etcd
@@ -38,12 +39,12 @@ extension WatchHub {
     private func advance(_ transfer: RevisionTransfer) {
         let watcher = transfer.watcher
         guard watcher.stream.transfer === transfer else { return }
-        // A watch that its client cancels still gets the rest of a message that has begun.
+        // Stop if the stream is closed. If only the watch was canceled, first complete a message that has begun.
         guard watcher.stream.call.isOpen, transfer.hasBegun || !watcher.isCanceled else {
             return finish(transfer)
         }
         if transfer.isMeasured {
-            // `drained` resumes the transfer.
+            // Pause while the client is not reading; `drained` resumes the transfer.
             guard watcher.stream.call.bufferedBytes < LongReads.partsBufferedMax else { return }
             guard admits(min(transfer.unsentBytes, WatchLimits.partBytes), for: watcher) else {
                 return schedule(transfer, afterMilliseconds: MemoryQueue.intervalMilliseconds)
@@ -74,7 +75,9 @@ extension WatchHub {
         }
     }
 
-    /// Sends the next events; false if they are not those that were measured, because previous values were compacted.
+    /// Sends the next events; returns false if they no longer have the size that was measured.
+    ///
+    /// That happens when a compaction removes their previous values between measuring and sending.
     private func sendPart(_ transfer: RevisionTransfer, _ reader: KeyReader) throws(StorageError)
         -> Bool
     {
@@ -108,7 +111,8 @@ extension WatchHub {
     /// Aborts a transfer; the watch reads the revision again, and so learns whether it was compacted.
     private func interrupt(_ transfer: RevisionTransfer) {
         guard transfer.hasBegun else { return finish(transfer) }
-        // Clients discard a partial revision only when the stream fails; they then resume all watches on a new stream.
+        // Part of the revision was sent. Fail the whole stream, because only that makes clients discard the part. They
+        // then resume all their watches on a new stream.
         let stream = transfer.watcher.stream
         stream.call.finish(Self.transferInterrupted)
         stream.call.work = .none

@@ -1,6 +1,8 @@
-// WatchHub.swift: all watches of one event loop: live ones, and those that catch up.
+// WatchHub.swift: the watches of one event loop, each of which is either live or behind.
 // Belongs here: matching events to watches. Never here: encoding (WatchHub+Send.swift), reading history
 // (WatchHub+CatchUp.swift). Source: Rules.md W1-W23.
+// A "live" watch gets its events as the replica delivers them. A watch that is "behind" reads them from the store, in
+// bounded scans called catch-up steps.
 //
 //   create --> behind --(reached `delivered`)--> live --(stream congested, or events skipped)--> behind
 //                 \------------------(compacted, canceled, stream gone)------------------/
@@ -36,23 +38,23 @@ package final class WatchHub {
     var pausedStep: CatchUpStep?
     /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
-    /// How many changes may be read for the longest-waiting watch while another watch is further behind.
+    /// How many changes may still be read for the longest-waiting watch instead of the watch that is furthest behind.
     var outOfTurnBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
     /// Whether a retry is scheduled for watches whose events could not be read.
     var isRetryScheduled = false
-    /// The total number of sweeps for canceled watches.
+    /// How often `sweep` has cleaned up after canceled watches.
     private(set) var sweepCount = 0
     /// Event bytes sent since the loop last polled its connections, plus up to `turnBytesMin` from earlier turns.
     var turnBytes = 0
-    /// An upper bound on unread data: the last measured total, plus the event bytes sent since.
+    /// An upper bound on the bytes that clients have yet to read: the last measured total, plus the bytes sent since.
     var unreadBytes = 0
     /// Whether the last step of catching up left events unsent for lack of memory.
     var isWaitingForMemory = false
     /// The size of `behind` as last reported to the metrics.
     private var reportedSlowWatchers = 0
-    /// The last revision that this loop has received; nil until the replica has confirmed the subscription.
+    /// The last revision that this loop has received; nil until the replica confirms the loop's event subscription.
     private(set) var delivered: Int64?
     private var isSubscribed = false
     /// Distinguishes the newest subscribe or unsubscribe request from earlier ones.
@@ -183,7 +185,7 @@ package final class WatchHub {
 
     /// Handles the replica's confirmation that it will deliver all events after `revision`.
     func subscribed(at revision: Int64) {
-        // An earlier subscription may have been confirmed already; the events in between were not delivered.
+        // A second confirmation means that the loop resubscribed, and missed the events in between.
         if delivered != nil { return skipped(through: revision) }
         delivered = revision
         schedulePump()
@@ -218,7 +220,7 @@ package final class WatchHub {
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
-                // A watch that holds all the matches stays live: catching up would need just as many.
+                // At the limit, a watch stays live if all matches are its own: catching up would record just as many.
                 guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
                     matchCount -= watcher.pending.count
                     return excess.append(watcher)
@@ -237,7 +239,7 @@ package final class WatchHub {
         return touched
     }
 
-    /// Handles a gap in delivery up to `revision`: all live watches fall behind and read it from the store.
+    /// Handles events up to `revision` that were not delivered: all live watches fall behind to read them.
     func skipped(through revision: Int64) {
         guard let previous = delivered, revision > previous else { return }
         delivered = revision
@@ -282,7 +284,8 @@ package final class WatchHub {
 
     /// Cancels watches, and notifies their clients.
     ///
-    /// Progress responses are sent only afterward, or clients would take them to cover the canceled watches too.
+    /// Pending progress requests get their responses only after the cancellations. Otherwise a client would conclude
+    /// that a canceled watch had received all events up to the reported revision.
     func end(_ watchers: [Watcher], _ head: (Watcher) -> WatchResponseHead) {
         watchers.forEach(forget)
         for watcher in watchers {
@@ -370,7 +373,7 @@ package final class WatchHub {
                 body: .subscribe(subscribe), byteCount: 0))
     }
 
-    /// A slot that `CallTable` never uses, so a subscription ticket cannot match a call.
+    /// Marks the tickets of subscription requests; `CallTable` never gives this slot to a client's call.
     private static let slot = UInt32.max - 1
 
     static func owns(_ ticket: CallTicket) -> Bool { ticket.slot == slot }
@@ -403,7 +406,7 @@ package final class WatchHub {
         }
         // Continuing a paused step sends nothing, so it needs no throttling.
         let isOnlyReading = pausedStep != nil && undeliveredStep == nil
-        // Use a timer instead of waiting for clients to drain: slow clients would block all the others.
+        // Throttle with a timer. Waiting until clients have read their data would let slow ones block all the others.
         if !isOnlyReading, hasTooMuchUnread() {
             environment.after(milliseconds: WatchLimits.unreadPauseMilliseconds, next)
         } else if !isOnlyReading, isWaitingForMemory {
@@ -421,7 +424,7 @@ package final class WatchHub {
 }
 
 extension WatchHub {
-    /// Applies the limits that follow from a memory budget.
+    /// Lowers the watch limits to fit a memory budget that `loops` event loops share.
     package func constrain(to budget: MemoryBudget, loops: Int) {
         let bytes = budget.watchStepBytes(loops: loops)
         limits.stepBytesMax = min(limits.stepBytesMax, bytes)
