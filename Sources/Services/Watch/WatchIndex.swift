@@ -1,6 +1,6 @@
 // WatchIndex.swift: finds the watches whose range contains a key.
 // Belongs here: matching keys to ranges. Never here: revisions, sending.
-// Invariant: the groups form an AVL tree ordered by (start, end).
+// Invariant: the watched ranges (`RangeGroup`) form an AVL tree ordered by (start, end).
 
 internal import Etcd
 
@@ -41,7 +41,7 @@ struct WatchRange: Hashable, Sendable {
 /// Watches of the same range share a group, so a thousand watches on one prefix cost one comparison. The groups form an
 /// interval tree.
 final class WatchIndex {
-    // Looked up by key, never iterated.
+    // The watches of single keys. Looked up by key, never iterated.
     private var singles: [Bytes: [Watcher]] = [:]
     private var groups: RangeGroup?
 
@@ -101,7 +101,6 @@ final class WatchIndex {
         group.removeLast()
     }
 
-    /// Calls `body` for each watcher whose range holds the key.
     func forEachWatcher(of key: Bytes, _ body: (Watcher) -> Void) {
         if !singles.isEmpty, let watchers = singles[key] {
             watchers.forEach(body)

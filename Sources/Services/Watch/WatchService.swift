@@ -1,6 +1,7 @@
 // WatchService.swift: the handlers of the Watch service.
 // Belongs here: authorization, closing streams. Never here: watches and their events (WatchHub.swift).
-// Source: Rules.md W17, W20, W22.
+// Source: Rules.md W17, W20, W22. A lagging member may authorize a watch by stale permissions. A new watch is therefore
+// "unconfirmed", and is checked again until a read index proves the member up to date (`WatchAdmissions`).
 
 internal import Calls
 internal import Etcd
@@ -12,7 +13,7 @@ final class WatchService {
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let admissions: WatchAdmissions
-    /// The permissions that the unconfirmed watches were last checked against.
+    /// The version of the permissions that the unconfirmed watches were last checked against.
     private var reviewed: AuthMark?
     let hub: WatchHub
 
@@ -67,7 +68,7 @@ final class WatchService {
         }
     }
 
-    /// Returns the hub after canceling every watch that must not see newly published events.
+    /// Ends the streams of unconfirmed watches that have lost permission, and returns the hub for delivering events.
     func reviewedHub() -> WatchHub {
         if admissions.hasUnconfirmed {
             review()
@@ -106,12 +107,13 @@ final class WatchService {
 
     /// Finishes a half-closed stream whose last watch was canceled; all other streams stay open (W17).
     ///
-    /// etcd leaves such a stream open. But jetcd uses one stream per watch, and half-closes it without a reset, so the
-    /// streams would fill the connection. The status is an error, which jetcd ignores at that point; `ok` would make
-    /// jetcd notify its listener a second time.
+    /// etcd leaves such a stream open. But the Java client jetcd uses one stream per watch, and only half-closes it
+    /// when done, so unused streams would fill the connection. The stream ends with an error, which jetcd ignores at
+    /// that point; `ok` would make jetcd notify its listener a second time.
     ///
-    /// Streams of refused watches stay open. After a permission error jetcd retries on a new stream but still listens
-    /// to the old one: `unavailable` would make it retry twice, and most other errors would stop its retries.
+    /// The stream of a refused watch stays open. After a permission error, jetcd retries on a new stream but still
+    /// listens to the old one. Ending the old stream with `unavailable` would cause a second retry, and most other
+    /// errors would stop the retries.
     func finishIfAbandoned(_ stream: WatchStream) {
         guard stream.isHalfClosed, stream.isAbandoned, stream.transfer?.hasBegun != true,
             stream.call.isOpen

@@ -18,7 +18,7 @@ final class Watcher {
     ///
     /// Not updated while the watch is live: a live watch has been sent everything up to `WatchHub.delivered`.
     var nextRevision: Int64
-    /// The watch's number in `WatchAdmissions`.
+    /// The number by which `WatchAdmissions` tells whether the watch's permissions still need rechecking.
     var admission: UInt64 = 0
     /// Whether the watch receives events as they are published, rather than from the store.
     var isLive = false
@@ -27,11 +27,11 @@ final class Watcher {
     var wasSent = false
     /// The watch's position among the watches of the same range; maintained by `WatchIndex`.
     var indexPosition = 0
-    /// The indexes of this watch's events in the current batch or catch-up step.
+    /// The indexes of this watch's events in the current batch of new events, or in the current `CatchUpStep`.
     var pending: [Int32] = []
     /// Whether a store read for this watch failed, and its retry is pending.
     var isUnreadable = false
-    /// Whether `nextRevision` is too large for a step, and has to be streamed by a `RevisionTransfer`.
+    /// Whether the revision `nextRevision` is too large to hold in memory, so that a `RevisionTransfer` must stream it.
     var awaitsTransfer = false
     /// Whether the watch's last events were held back for lack of memory.
     var isWaitingForMemory = false
@@ -73,13 +73,13 @@ package final class WatchStream {
     private(set) var watchers: [Watcher] = []
     private var nextID: Int64 = 0
     var isHalfClosed = false
-    /// Whether the last watch was canceled, by either side, and no create request has followed; set by the hub.
+    /// Whether the client or the server canceled the last watch, and no create request has followed; set by `WatchHub`.
     var isAbandoned = false
     /// The index in `WatchHub.streams` while the stream has watches.
     var hubPosition = 0
     /// The revision that the stream's watches must reach before its progress request gets a response.
     var progressRequested: Int64?
-    /// The revision of the newest progress request that waits for a step of the loop.
+    /// The revision for the newest progress request that was deferred, so that a burst of requests gets one response.
     var postponedProgress: Int64?
     /// The large revision that is being streamed; nothing else may be sent meanwhile.
     var transfer: RevisionTransfer?
@@ -94,8 +94,8 @@ package final class WatchStream {
 
     /// Whether the client reads more slowly than events arrive, or a transfer occupies the stream.
     ///
-    /// A full stream stays congested until `drained`; otherwise live events could keep refilling the buffer, and starve
-    /// the watches that are behind.
+    /// A full stream stays congested until `drained` is called. Otherwise new events for live watches could keep
+    /// refilling the buffer, and starve the watches that are still catching up.
     var isCongested: Bool {
         if call.bufferedBytes > WatchLimits.streamBufferedBytesMax { wasFull = true }
         #if SIMULATION

@@ -1,4 +1,4 @@
-// PageMap.swift: finds the pages that a copy can reuse, because they are free or belong to tables that it replaces.
+// PageMap.swift: finds the pages that are available for new content when a database copy rebuilds some tables.
 // Belongs here: SQLite's pointer map, and numbering the reusable pages. Never here: their content (PlainLogTree.swift).
 // Source: sqlite.org/fileformat2.html, 1.4 (the lock-byte page) and 1.8 (pointer map pages).
 
@@ -15,7 +15,7 @@ struct PagePointer {
     let parent: UInt32
 }
 
-/// Numbers the pages available for new content ("slots"): replaced and free pages first, then pages past the end.
+/// Numbers the available pages ("slots"): first the free pages and those of replaced tables, then pages past the end.
 struct PageMap {
     /// The size of a group: one pointer map page plus the pages that it describes.
     static let groupPages = UInt32(PageLimits.pageBytes / PagePointer.bytes + 1)

@@ -1,7 +1,9 @@
-// PlainDatabase.swift: streams a state with encoded values as an SQLite file with plain ones, without a temporary copy.
+// PlainDatabase.swift: streams a copy of the database with all values decoded ("plain"), without a temporary file.
 // Belongs here: which pages are copied and which are replaced. Never here: pinning the state (SnapshotReader.swift).
-// Source: sqlite.org/fileformat2.html, 1.3 (header), 1.5 (freelist) and 1.8 (pointer map). Every page of the other
-// tables keeps its number. A new tree for `log` reuses the pages of the old tree, the base tables and the freelist.
+// Source: sqlite.org/fileformat2.html, 1.3 (header), 1.5 (freelist) and 1.8 (pointer map).
+// Stored values may be compressed, or be deltas against a value in the base tables. The copy rebuilds the table `log`,
+// which holds the values, and empties the base tables. The new tree reuses the pages of those tables and of the
+// freelist. Every page of the other tables keeps its number.
 
 /// Generates the pages of the plain SQLite file in order; confined to one thread at a time.
 final class PlainDatabase {
@@ -72,7 +74,7 @@ final class PlainDatabase {
         pageCount = max(storedCount, tree.slotCount > 0 ? map.page(ofSlot: tree.slotCount - 1) : 0)
     }
 
-    /// Generates up to `limit` pages and appends completed groups; returns the number generated, 0 at the end.
+    /// Generates up to `limit` pages, and returns their number, 0 at the end; `output` may lag by one `group`.
     func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
         guard let pageCount else { preconditionFailure("a copy was read before it was measured") }
         var count = 0
@@ -113,7 +115,7 @@ final class PlainDatabase {
         return bytes
     }
 
-    /// Builds the freelist page for a slot that the new tree does not need.
+    /// Builds a freelist page for a reusable page (a `PageMap` slot) that the new tree does not need.
     private func freePage(at slot: Int) -> BuiltPage {
         var bytes = Self.zeros
         if (slot - tree.slotCount) % (Self.freePagesPerTrunk + 1) == 0 {

@@ -1,7 +1,8 @@
-// PlainLogTree.swift: builds the b-tree pages of table `log` with plain values, one at a time, from the stored rows.
+// PlainLogTree.swift: rebuilds the b-tree of table `log` page by page, with its compressed and delta values decoded.
 // Belongs here: the shape of the tree. Never here: the other pages of the file (PlainDatabase.swift).
-// The rows are read twice: their sizes first, which fixes the slot of every page, and then their content. A leaf
-// follows the overflow pages of its rows, and the interior pages come last, level by level.
+// The rows are read twice. The first pass measures them, which assigns each page a "slot": its position in the output
+// order, which `PageMap` turns into a page number. The second pass builds the pages. Each leaf follows the overflow
+// pages of its rows, and the interior pages come last, level by level.
 
 internal import DequeModule
 
@@ -99,7 +100,7 @@ final class PlainLogTree {
         slotCount -= 1
     }
 
-    /// Distributes children evenly, so that every interior page has at least two.
+    /// The children of page `index`, when `count` pages share `below` children evenly, so that each has at least two.
     private static func children(of index: Int, among count: Int, below: Int) -> Range<Int> {
         index * below / count..<(index + 1) * below / count
     }
@@ -115,7 +116,7 @@ final class PlainLogTree {
 
     // MARK: building pages
 
-    /// The root page; to be called before the first `next`.
+    /// Builds the root page; must be called before the first call of `next`.
     func rootPage(in map: PageMap) throws(StorageError) -> [UInt8] {
         guard levels.count == 1 else { return interior(level: levels.count - 1, index: 0, in: map) }
         try addLeaf(in: map)

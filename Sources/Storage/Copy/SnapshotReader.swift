@@ -1,4 +1,4 @@
-// SnapshotReader.swift: all pages of one committed state in order, for a copy of the database.
+// SnapshotReader.swift: reads all pages of one committed state in order, for a copy of the database.
 // Belongs here: reading page by page with bounded memory. Never here: framing for clients or peers.
 // All pages in order, exactly as SQLite wrote them, form a valid SQLite database file.
 
@@ -6,14 +6,15 @@ internal import Synchronization
 
 /// Reads a pinned state; confined to one thread at a time, except for `isTooOld` and `revokePin`.
 ///
-/// The pin lasts as long as the object, unless it is revoked.
+/// While the state is pinned, the store keeps its versions of the pages that change. The pin lasts as long as the
+/// object, unless it is revoked.
 public final class SnapshotReader {
     private let store: PageStore
     private let slot: UnsafeMutablePointer<ReaderSlot>
     private let buffer = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.pageBytes, alignment: 64)
     private var next: UInt32 = 1
-    /// If values must be decoded: the page generator, and the reader whose open transaction holds the pin.
+    /// Set if the copy decodes values: the page generator, and the reader whose open transaction holds the pin.
     private let plain: (database: PlainDatabase, reader: StoreReader)?
     /// The pinned state.
     public let state: StoreState
@@ -60,7 +61,7 @@ public final class SnapshotReader {
     /// The bytes of old page versions in memory above which the pin should be revoked.
     public var pinnedBytesMax: Int { store.pinnedBytesMax }
 
-    /// Whether this pin keeps more than `overlayBytesMax` bytes of page versions in memory (`SnapshotSource.isTooOld`).
+    /// Whether a checkpoint has passed the pinned state, and page versions in memory exceed `overlayBytesMax`.
     public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
         store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
@@ -73,7 +74,7 @@ public final class SnapshotReader {
         store.revokePin(slot)
     }
 
-    /// Continues a copy of the stored pages at another page.
+    /// Makes the next `read` start at `page`; not allowed for a copy that decodes values.
     package func skip(to page: UInt32) {
         precondition(plain == nil && page > 0, "skipping to page \(page)")
         next = page
@@ -111,7 +112,7 @@ public final class SnapshotReader {
 extension PageStore {
     /// Whether a pinned state predates the newest checkpoint while page versions in memory exceed the limit.
     func isTooOld(_ state: StoreState, overlayBytesMax: Int) -> Bool {
-        // A running checkpoint copies the file's pages for older readers, so it counts like a finished one.
+        // A running checkpoint counts too: it keeps the pages that it overwrites in memory for older readers.
         let running = readers.checkpoint.pointee.pin.load(ordering: .relaxed)
         let newest = max(checkpointState.index, running == ReaderSlot.idle ? 0 : running)
         return newest > state.index && overlayBytes > overlayBytesMax
@@ -127,7 +128,7 @@ extension PageStore {
         return SnapshotReader(store: self, slot: slot, state: state)
     }
 
-    /// Like `openSnapshot`, but the copy has plain values regardless of the store's format.
+    /// Like `openSnapshot`, but decodes the values that are stored compressed or as deltas.
     public func openPlainSnapshot() throws(StorageError) -> SnapshotReader {
         let stored = try openSnapshot()
         guard stored.state.header.format > .plain else { return stored }
@@ -155,7 +156,7 @@ extension PageStore {
         }
     }
 
-    /// Takes a reader slot and pins the committed state in it; the slot is left outside of any epoch.
+    /// Takes a reader slot and pins the committed state in it; call `enterPinned` before accessing page buffers.
     func pinForCopy() throws(StorageError) -> (UnsafeMutablePointer<ReaderSlot>, StoreState) {
         guard let slot = withLock({ _ in readers.take() }) else {
             throw .queueFull(what: "the table of readers")
@@ -172,7 +173,7 @@ extension PageStore {
         withLock { _ in readers.release(slot) }
     }
 
-    /// Like `readers.enter`, but throws if the pin was revoked; it cannot be revoked again until `leave`.
+    /// Begins a read, during which the pin cannot be revoked, until `readers.leave`; throws if it is already revoked.
     func enterPinned(_ slot: UnsafeMutablePointer<ReaderSlot>) throws(StorageError) {
         try withLock { (_) throws(StorageError) in
             guard slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle else {

@@ -2,7 +2,7 @@
 // Belongs here: SQLite's file format. Never here: which rows go on which page (PlainLogTree.swift).
 // Source: sqlite.org/fileformat2.html, 1.6 (b-tree pages) and 2.1 (records).
 
-/// A row of `log` with a plain value, as SQLite stores it.
+/// A row of the table `log` in SQLite's record format, with its value uncompressed.
 struct LogRecord {
     let revision: Int64
     private var header: [UInt8] = [0, 0]
@@ -15,8 +15,8 @@ struct LogRecord {
     static let overflowBytes = PageLimits.pageBytes - 4
 
     /// - Parameters:
-    ///   - row: has the columns `rev`, `prev`, `crev`, `ver` and `lease` first.
-    ///   - valueCount: nil for a tombstone.
+    ///   - row: a statement whose first columns are `rev`, `prev`, `crev`, `ver` and `lease`.
+    ///   - valueCount: the value's size in bytes; nil for a tombstone.
     init(_ row: Statement, keyCount: Int, valueCount: Int?) {
         revision = row.integer(0)
         header.append(varint: UInt64(12 + 2 * keyCount))

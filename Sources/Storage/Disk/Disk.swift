@@ -4,7 +4,7 @@
 
 import Glibc
 
-/// A file system as Storage sees it: flat paths, positional reads and writes, explicit durability.
+/// The file system operations that Storage needs: access by path, positional reads and writes, explicit syncs.
 ///
 /// `PosixDisk` implements it for real disks; tests and the simulator have their own implementations.
 /// A method may be called from any thread. Nothing written is durable before `DiskFile.sync()`
@@ -74,7 +74,7 @@ extension DiskFile {
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
 
-    /// Returns false, because syncs are cheaper in a file whose zeros were really written.
+    /// Returns false, so that the caller writes the zeros, which makes later syncs cheaper than preallocation does.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 
     /// Does nothing; the default for disks without a page cache.

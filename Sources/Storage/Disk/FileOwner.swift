@@ -8,7 +8,7 @@ public struct FileOwner: Equatable, Sendable {
     private let user: uid_t
     private let group: gid_t
 
-    /// The owner of the first path that exists; nil unless this process is root and that owner is not.
+    /// Takes the owner of the first path that exists; nil unless this process is root and the owner is another user.
     public init?(ofFirst paths: [String]) {
         var status = stat()
         guard geteuid() == 0, paths.contains(where: { stat($0, &status) == 0 }), status.st_uid != 0

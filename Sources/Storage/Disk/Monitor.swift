@@ -1,5 +1,5 @@
 // Monitor.swift: a pthread mutex and its condition variables.
-// Belongs here: locking and waking. Never here: the guarded state, whose fields each name their monitor.
+// Belongs here: locking and waking. Never here: the guarded state; each guarded field documents its monitor.
 // Source: POSIX.1-2017 pthread_mutex_lock, pthread_cond_wait; a signal without waiters costs no system call.
 
 import Glibc

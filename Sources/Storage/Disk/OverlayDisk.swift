@@ -56,7 +56,7 @@ public final class OverlayDisk: Disk {
         }
     }
 
-    /// The real names with the changes in memory.
+    /// Lists a directory as it appears after the changes in memory.
     public func list(_ directory: String) throws(DiskError) -> [String] {
         var names: Set<String> = []
         if case .directory = self[directory] {} else { names = Set(try base.list(directory)) }
@@ -90,8 +90,9 @@ public final class OverlayDisk: Disk {
     /// Reports unlimited space, because changes stay in memory.
     public func freeBytes(_ path: String) throws(DiskError) -> UInt64 { .max }
 
-    /// Takes a shared lock, which fails if a server is running and blocks one from starting; a no-op without a lock
-    /// file.
+    /// Takes a shared lock on the lock file, or does nothing if there is no such file.
+    ///
+    /// Locking fails while a server is running, and no server can start while the lock is held.
     public func lock(_ path: String) throws(DiskError) -> any DiskLock {
         try base.exists(path) ? base.lockForReading(path) : NoLock()
     }
@@ -175,7 +176,7 @@ private final class OverlayFile: DiskFile {
 
     func sync() throws(DiskError) {}
 
-    /// Calls `body` for each block in a range with its number, the covered bytes, and their offsets within the range.
+    /// Calls `body` for each block that `range` touches, with its number and the overlap as block and range offsets.
     private static func forEachBlock<Failure: Error>(
         _ range: Range<UInt64>, _ body: (UInt64, Range<Int>, Range<Int>) throws(Failure) -> Void
     ) throws(Failure) {

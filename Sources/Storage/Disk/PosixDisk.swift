@@ -53,7 +53,7 @@ public final class PosixDisk: Disk {
         return false
     }
 
-    /// The names readdir(3) gives, sorted.
+    /// Lists a directory with readdir(3), and sorts the names.
     public func list(_ directory: String) throws(DiskError) -> [String] {
         guard let stream = opendir(directory) else {
             throw DiskError(errno, path: directory, operation: "opendir")
@@ -137,9 +137,9 @@ public final class PosixDisk: Disk {
 
     /// Whether two paths may share free space; also true if that cannot be determined.
     ///
-    /// Btrfs subvolumes, datasets of one ZFS pool and overlayfs share space but have different device numbers. They are
-    /// recognized by equal free space; their total sizes may differ, because ZFS counts each dataset's own data. Two
-    /// separate disks with the same free space are a false positive.
+    /// Btrfs subvolumes, datasets of one ZFS pool and overlayfs share space but have different device numbers, so paths
+    /// with about equal free space count as sharing it. Total sizes are no guide, because ZFS reports a different one
+    /// for each dataset. Two separate disks with the same free space are a false positive.
     public func sharesSpace(_ path: String, with other: String) -> Bool {
         var (one, two) = (stat(), stat())
         guard stat(path, &one) == 0, stat(other, &two) == 0, one.st_dev != two.st_dev else {
@@ -210,7 +210,7 @@ private final class PosixFile: DiskFile {
             descriptor, buffer.baseAddress, UInt(buffer.count), Int64(offset))
         if count == buffer.count { return count }
         if count < 0, errno == EAGAIN { return nil }
-        // After a short read, an error, or on a file system without support, fall back to a normal read.
+        // Fall back to a normal read after a short read or an error, or if the file system lacks non-blocking reads.
         return try read(into: buffer, at: offset)
     }
 
@@ -236,7 +236,8 @@ private final class PosixFile: DiskFile {
     }
 
     func allocate(_ size: UInt64) throws(DiskError) -> Bool {
-        // On a real disk, each fsync would also have to persist metadata as preallocated extents are first written.
+        // Preallocate only if syncs are free. On a real disk, the first write to a preallocated extent changes
+        // metadata, which slows down the next fsync.
         guard skipsSync || file_is_in_memory(descriptor) != 0 else { return false }
         while file_allocate(descriptor, Int64(size)) != 0 {
             let error = DiskError(errno, path: path, operation: "fallocate")
@@ -248,8 +249,8 @@ private final class PosixFile: DiskFile {
     }
 
     func dropCache() {
-        // The kernel writes back large folios whole: a 512-byte frame in a segment that was read or zeroed in bulk
-        // would cost a write of up to 2 MiB.
+        // Reading or zeroing a WAL segment in bulk leaves large folios in the page cache, and the kernel writes a folio
+        // back whole. Unless they are evicted, appending 512 bytes could cost a write of up to 2 MiB.
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
@@ -261,7 +262,7 @@ private final class PosixFile: DiskFile {
     }
 }
 
-/// The lock lives as long as its descriptor.
+/// Holds a flock(2) by keeping its file open.
 private final class PosixLock: DiskLock {
     private let file: PosixFile
 

@@ -1,6 +1,8 @@
 // FormatConverter.swift: changes the format of a store, and rewrites its values in small steps.
 // Belongs here: which rows are rewritten, and in which order. Never here: when a step runs (Member/Background).
-// Invariant: the changes that share a base are consecutive in the history of one key.
+// In format 2, a large value is encoded as a delta against a "base": a separately stored copy of one version of its
+// key. A base is "stale" once that version's row in `log` is compacted while later versions still use the base.
+// Invariant: the versions that share a base are consecutive in the history of one key.
 
 /// Re-encodes stored values inside the writer's open transaction, without changing their logical content.
 ///
@@ -20,9 +22,9 @@ public final class FormatConverter {
     private let delete: Statement
     private let insert: Statement
 
-    /// Bytes of values that one step rewrites, exceeded by at most one value: about 10 ms.
+    /// The bytes of values after which a step stops; rewriting them takes about 10 ms.
     private static let bytesPerStepMax = 2 << 20
-    /// The number of rows that can be scanned in the time of one key change.
+    /// The number of rows that can be scanned in the time that one put or delete takes.
     private static let rowsPerChange = 4
 
     /// Reads the format of the store that `keys` writes.
@@ -68,7 +70,7 @@ public final class FormatConverter {
     /// Converts the next values; returns whether more are left.
     ///
     /// - Parameters:
-    ///   - limit: the step takes about as long as this many key changes.
+    ///   - limit: the step's time limit, expressed as a number of puts or deletes.
     ///   - pageLoadsMax: the maximum pages to read from the database file, exceeded by at most one value.
     public func step(limit: Int, pageLoadsMax: Int) throws(StorageError) -> Bool {
         guard let cursor = state.cursor else { return false }
@@ -110,7 +112,7 @@ public final class FormatConverter {
 
     private func encode(_ revision: Int64, previous: Int64) throws(StorageError) {
         var former = try encoder.bases.reference(of: previous)
-        // Do not reuse a base whose own version is compacted: it may already have left the list of stale bases.
+        // Do not reuse a stale base: `replaceStaleBases` may have handled it already, and would not see it again.
         if let base = former?.base, try encoder.bases.reference(of: base)?.base != base {
             former = nil
         }
@@ -132,10 +134,10 @@ public final class FormatConverter {
 
     // MARK: stale bases
 
-    /// Moves keys off bases whose own version was compacted; returns whether more may be left.
+    /// Replaces stale bases, so that their space can be freed; returns whether more may be left.
     ///
-    /// The newest version of each such key becomes a new base. The old base is removed at once, or when the older
-    /// versions that still use it are compacted. The limits are the same as for `step`.
+    /// The newest version of each affected key becomes a new base. The old base is removed at once if no older version
+    /// uses it, and otherwise when those versions are compacted. The limits are the same as for `step`.
     public func replaceStaleBases(limit: Int, pageLoadsMax: Int) throws(StorageError) -> Bool {
         guard encoder.isEnabled else { return false }
         let loads = connection.pageLoads
@@ -183,7 +185,7 @@ public final class FormatConverter {
         return Array(try encoder.decoder.value(selectValue, 0))
     }
 
-    /// Deletes a row and inserts it again, because SQLite does not merge the pages of rows that an UPDATE shrinks.
+    /// Replaces a row's value by DELETE and INSERT, because SQLite does not merge the pages that an UPDATE shrinks.
     private func store(_ encoded: UnsafeRawBufferPointer, at revision: Int64) throws(StorageError) {
         selectRecord.bind(1, revision)
         guard try selectRecord.step() else { throw KeyReader.missingRowError }

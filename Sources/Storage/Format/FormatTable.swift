@@ -1,7 +1,7 @@
 // FormatTable.swift: the rows of `meta` that record the store's format and any conversion in progress.
 // Belongs here: reading and writing them. Never here: converting values (FormatConverter.swift).
-// In format 1, the row `format` holds 1, or 2 if auth is enabled. In later formats it holds the format plus one.
-// Every release refuses a number that it does not know.
+// The row `format` holds 1 for format 1 (plain values), 2 for format 1 with auth enabled, and N + 1 for a later format
+// N. A release refuses to open a store whose number it does not know.
 
 /// The format of a store, and the progress of a conversion.
 public struct FormatState: Equatable, Sendable {
@@ -41,9 +41,10 @@ public struct FormatTable {
             cursor: try meta.value(.formatCursor).map { PackedRevision(rawValue: $0) })
     }
 
-    /// Lets the leader of a new cluster choose the format, unless the store already has encoded values.
+    /// Marks the format as undecided, for a new cluster's leader to choose, unless the store has encoded values.
     ///
-    /// A restore or an import does not compress: each member runs it separately, and LZ4 versions differ in output.
+    /// A restore or an import leaves compression to the leader. Each member runs those on its own and must get the same
+    /// bytes, but LZ4 versions differ in their output.
     public func beginCluster() throws(StorageError) {
         if try current() > .plain {
             guard try connection.integer("SELECT 1 FROM value_base LIMIT 1") == nil else { return }
@@ -53,7 +54,7 @@ public struct FormatTable {
         try meta.set(.formatUndecided, to: 1)
     }
 
-    /// Records a new target: a higher format is in effect at once, a lower one after `finishConversion`.
+    /// Records a new target format; an upgrade takes effect at once, a downgrade only at `finishConversion`.
     func change(to format: StoreFormat) throws(StorageError) {
         try meta.remove(.formatUndecided)
         let state = try state()
@@ -68,7 +69,7 @@ public struct FormatTable {
         try beginConversion(to: format)
     }
 
-    /// Values are encoded from the oldest change on, and decoded from the newest back.
+    /// Sets the cursor to the oldest revision for encoding, or to the newest for decoding, which runs backward.
     private func beginConversion(to format: StoreFormat) throws(StorageError) {
         let end = format == .plain ? "max" : "min"
         guard let first = try connection.integer("SELECT \(end)(rev) FROM log") else {
@@ -89,7 +90,7 @@ public struct FormatTable {
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
     }
 
-    /// Records whether auth is on, so that releases without auth refuse the store; they refuse format 2 anyway.
+    /// Records in format 1 whether auth is on, so that releases without auth refuse a store that needs it.
     func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }

@@ -2,14 +2,14 @@
 // Belongs here: the versions. Never here: how a store changes its format (FormatConverter.swift), or when (Member).
 // Source: Documentation/internals/Formats.md.
 
-/// A version of the stored format, which is the same on all members at a log index.
+/// A version of the storage format; it is replicated, so all members have the same version at a given log index.
 public struct StoreFormat: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number that operators see.
     public let version: UInt8
 
     /// Every value is stored as it was written.
     public static let plain = StoreFormat(version: 1)
-    /// Large values are compressed, and their updates are deltas.
+    /// Large values are compressed, and their updates are stored as deltas.
     public static let encodedValues = StoreFormat(version: 2)
     /// The newest format that this release reads and writes.
     public static let newest = encodedValues

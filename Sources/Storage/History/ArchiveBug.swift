@@ -1,5 +1,4 @@
-// ArchiveBug.swift: planted bugs in revision times, retention and restore point selection, for the archive's model
-// test.
+// ArchiveBug.swift: planted bugs for the model test of the archive (the continuous backup).
 // Belongs here: their names. Never here: their behavior, which is implemented where each is planted.
 // Compiled only in simulation builds.
 
@@ -10,17 +9,17 @@
         case clockTrusted
         /// A time is looked up without regard to recorded jumps of the clock.
         case jumpsIgnored
-        /// Retention measures the age of a base by the wall clock.
+        /// Retention measures the age of a full backup by the wall clock.
         case retentionByWallClock
-        /// Retention does not run while writes fail.
+        /// Retention does not run after a failed write, so a full archive never regains free space.
         case fullPlaceNeverPruned
-        /// The archive writer does not check that its chain still exists and still belongs to it.
+        /// The archive writer does not check that its chain (a series of backup files) still exists and belongs to it.
         case writerUnchecked
-        /// A member reports no lag unless it writes the archive.
+        /// Only the member that writes the archive reports how far the archive lags.
         case onlyWriterReportsLag
-        /// The chain with the latest time counts as the newest.
+        /// The newest chain is chosen by its wall-clock time alone.
         case newestByWallClock
-        /// A time after the archive's last change resolves to the newest archived state.
+        /// A restore to a time after the archive's last change assumes that the cluster has not changed since.
         case endStandsForLaterTimes
 
         // Set before a run begins, in a process that runs nothing else.

@@ -2,7 +2,9 @@
 // Belongs here: the record, its row in `meta`, error margins. Never here: detecting a jump (RevisionClock.swift).
 // Source: Documentation/operate/Undo.md, "How times are recorded".
 
-/// Two clocks, or one clock before and after a step, disagreed; it is not known which was right.
+/// A discontinuity in the time that labels revisions, because a clock was stepped or two clocks disagreed.
+///
+/// The "earlier clock" is the one before the jump, and the "later clock" the one after it. Either may be the wrong one.
 package struct ClockJump: Equatable, Sendable {
     /// The revision at which the jump was detected.
     package var revision: Int64
@@ -30,8 +32,8 @@ package struct ClockJump: Equatable, Sendable {
 
     /// Whether the timestamps around `second` may be wrong by up to `distance`.
     ///
-    /// The earlier clock may always have been wrong. The later clock is trusted once it has run for twice the distance,
-    /// because it has then passed every time that is ambiguous between the two clocks.
+    /// All times before the jump are affected, because the earlier clock may have been wrong all along. The later clock
+    /// is trusted once it has run for twice the distance: by then it has passed all times that both could claim.
     package func affects(_ second: Int64) -> Bool {
         !isRetracted && second <= to + min(2 * distance, Self.uncertainSecondsMax)
     }
@@ -88,7 +90,7 @@ struct ClockJumpList {
         try save()
     }
 
-    /// Drops a retracted jump, or else merges the two oldest into one that causes at least their uncertainty.
+    /// Frees one entry: drops a retracted jump, or else merges the two oldest into one with at least their uncertainty.
     private mutating func shorten() {
         if let position = jumps.dropLast().firstIndex(where: \.isRetracted) {
             jumps.remove(at: position)

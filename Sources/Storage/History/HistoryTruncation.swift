@@ -1,10 +1,10 @@
 // HistoryTruncation.swift: removes the newest revisions from a copy of the database.
 // Belongs here: undoing changes in the key tables. Never here: which revision is wanted (Offline/Archive).
-// Why: a log entry holds many revisions, so replay alone cannot stop at each of them.
+// Why: a log entry holds many revisions, so replaying the log may overshoot the revision that a restore wants.
 
 /// Rolls a database back to an uncompacted revision.
 package struct HistoryTruncation {
-    /// The TTL for a restored lease whose own is unknown, because it was granted and revoked within one log entry.
+    /// The TTL for a restored lease whose real TTL is unknown, because it was granted and revoked within one log entry.
     private static let unknownLeaseSeconds: Int64 = 60
 
     private let connection: Connection
@@ -55,7 +55,9 @@ package struct HistoryTruncation {
         try restore(leases)
     }
 
-    /// Removes a change's base unless the previous version shares it, and marks that version's base stale if needed.
+    /// Removes the base that a change's value is a delta against, unless the key's previous version uses it too.
+    ///
+    /// If the revision that created the previous version's base is compacted, that base is marked for replacement.
     private func releaseBase(of change: Int64, previous: Int64) throws(StorageError) {
         guard let bases else { return }
         let kept = try bases.reference(of: previous)?.base

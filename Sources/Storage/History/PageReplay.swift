@@ -1,8 +1,9 @@
 // PageReplay.swift: applies log entries to a plain database file, for a restore.
 // Belongs here: patching pages in bounded memory, and the hash of the result. Never here: the archive's files
 // (Member/Archive), applying entries to a live store (Pages/PageStore+Apply.swift).
-// The file may start as a fuzzy copy, with pages read at different times. Entries hold absolute bytes, so the file is
-// exact once all entries from that period are applied. Only the caller knows from which entry on the hash must match.
+// The file may start as a fuzzy copy, whose pages were read at different times. Entries overwrite bytes regardless of
+// their old content, so the file is exact once all entries written during the copy are applied. Its hash is meaningful
+// only from then on, and only the caller knows when that is.
 
 /// The hash and the header of the state that results from applying a log entry.
 package struct EntrySummary: Equatable, Sendable {
@@ -26,7 +27,7 @@ package final class PageReplay {
         /// The cached page's number; 0 if the slot is empty.
         var page: UInt32 = 0
         var isDirty = false
-        /// The page's hash as included in `sum`; nil while the page is modified and excluded from `sum`.
+        /// The page's hash as included in `sum`, the XOR of all page hashes; nil while a modified page is excluded.
         var hash: UInt64?
     }
 
@@ -51,7 +52,7 @@ package final class PageReplay {
 
     deinit { cache.deallocate() }
 
-    /// Appends whole pages of the initial copy; all of them come before the first entry.
+    /// Appends whole pages of the initial copy; all pages must be appended before the first `apply`.
     package func append(_ pages: [UInt8]) throws(StorageError) {
         precondition(pages.count % PageLimits.pageBytes == 0, "\(pages.count) bytes of pages")
         let offset = Self.offset(of: pageCount + 1)

@@ -1,7 +1,8 @@
 // RevisionClock.swift: decides whether the wall clock can be trusted to label (timestamp) revisions.
 // Belongs here: cross-checking the wall clock. Never here: reading clocks, tables (RevisionTimes.swift).
-// Source: Undo.md, "How times are recorded". The wall clock is checked against the process's monotonic
-// clock, the clocks of the other members, and the newest recorded time.
+// Source: Undo.md, "How times are recorded". The wall clock is checked against the process's monotonic clock, the
+// clocks of the other members, and the newest recorded time. After a jump it is "on probation": it labels nothing until
+// it has run steadily for a while.
 
 /// The clocks of a member at one moment, in milliseconds.
 package struct ClockReading: Equatable, Sendable {
@@ -9,9 +10,9 @@ package struct ClockReading: Equatable, Sendable {
     package let wall: Int64
     /// A monotonic clock that keeps running while the host is suspended.
     package let monotonic: Int64
-    /// The smallest offset of a disagreeing peer's clock from this one; 0 unless a majority disagrees.
+    /// If a majority of clocks disagree with this one, how far the closest of those is ahead of it; otherwise 0.
     let peerLead: Int64
-    /// Whether no majority of the known clocks agrees with this one.
+    /// Whether at least half of the known clocks, counting this one, disagree with this one.
     let isDisputed: Bool
 
     /// Clocks that differ by no more than this agree.
@@ -51,7 +52,7 @@ package struct RevisionClock {
         var jumps: [ClockJump] = []
     }
 
-    /// Starts at 2026: a clock that shows an earlier time is unset, so it is no evidence against other clocks.
+    /// The times that a working clock can show; one that shows a time before 2026 is taken to be unset, and is ignored.
     package static let plausibleSeconds: Range<Int64> = 1_767_225_600..<1 << 36
     /// How long a clock has to be steady after a jump before it is used again.
     static let probationMilliseconds: Int64 = 60_000
@@ -60,9 +61,9 @@ package struct RevisionClock {
     private var offset: Int64?
     /// Whether the trusted clock has labeled a revision; if so, a jump makes those labels uncertain.
     private var hasLabeled = false
-    /// The clock's offset since its last jump, during probation; `jump` is nil if no label is affected.
+    /// Set during probation: the new offset, the monotonic time of the jump, and its record if it affects any label.
     private var suspect: (offset: Int64, since: Int64, jump: ClockJump?)?
-    /// Whether the clock has passed probation, so that recorded times that are ahead of it must be removed.
+    /// Whether the clock has passed probation, and so overrules any recorded times that are ahead of it.
     private var overridesLaterTimes = false
 
     /// - Parameter start: the clocks at the start of the process.
@@ -99,7 +100,7 @@ package struct RevisionClock {
             if var jump = moved.jump {
                 jump.isRetracted = found == nil
                 evaluation.jumps.append(jump)
-                // The suspect clock contradicted the recorded times, but the current reading agrees with them.
+                // The clock has jumped again, to a time that fits the recorded times, so trust it without probation.
                 if jump.isRetracted { offset = reading.offset }
             }
         }
@@ -124,14 +125,14 @@ package struct RevisionClock {
         return evaluation
     }
 
-    /// The time, from the trusted clock or the newest label, that contradicts the reading; nil if neither does.
+    /// The time that contradicts the reading: the last trusted clock's estimate, or the newest label; nil if none does.
     private func contradiction(of reading: ClockReading, newest: Int64?) -> Int64? {
         if hasLabeled, offset.map(reading.agrees) == false { return estimate(reading) }
         guard let newest, !overridesLaterTimes, reading.isBehind(newest) else { return nil }
         return newest
     }
 
-    /// Handles a majority of disagreeing peers, which makes all labels from this clock uncertain.
+    /// Stops trusting the clock because most peers disagree with it, and reports a jump if it has labeled revisions.
     private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Evaluation {
         guard offset.map(reading.agrees) == true else { return Evaluation() }
         defer { (offset, hasLabeled) = (nil, false) }
@@ -148,8 +149,9 @@ package struct ClockMonitor {
 
     package init() {}
 
-    /// Whether the clock has jumped or been outvoted since the last call, or is behind the recorded times in a new
-    /// term.
+    /// Whether the clock has jumped, or most peers have begun to disagree with it, since the last call.
+    ///
+    /// In a new term, the result is instead whether the clock is behind `newest`, the newest recorded time.
     package mutating func isCheckDue(_ reading: ClockReading, term: UInt64, newest: () -> Int64)
         -> Bool
     {

@@ -1,7 +1,7 @@
-// RevisionTimes.swift: the table that maps revisions to the leader's wall clock.
+// RevisionTimes.swift: the table that maps revisions to their timestamps ("labels") from the leader's wall clock.
 // Belongs here: recording, trimming and looking up times. Never here: clocks, or any decision that depends on a time.
-// Source: Undo.md, "How times are recorded". A leader records nothing while its clock is in doubt, so
-// rows can have gaps: each stores its first and last revision, and revisions in a gap have no time.
+// Source: Undo.md, "How times are recorded". Each row covers a range of revisions. A leader records nothing while it
+// distrusts its clock, so the revisions between two rows may have no time.
 
 /// Consecutive revisions that were created in the same second.
 package struct TimeSpan: Equatable, Sendable {
@@ -15,11 +15,11 @@ package struct TimeSpan: Equatable, Sendable {
     }
 }
 
-/// The revisions at which the store may have been at the start of a given second.
+/// The candidates for the revision that was current at the start of a given second.
 package struct TimeLookup: Equatable, Sendable {
-    /// A single revision if it is known exactly; 0 means a time before the first record.
+    /// The candidates, or a single revision if it is known exactly; 0 means a time before the first record.
     package var revisions: ClosedRange<Int64>
-    /// The last revision with an earlier timestamp; nil unless a clock jump has widened `revisions`.
+    /// The result if the timestamps are taken at face value; nil unless a clock jump has widened `revisions`.
     package var labeled: Int64?
 
     package init(revisions: ClosedRange<Int64>, labeled: Int64? = nil) {
@@ -97,7 +97,7 @@ package struct RevisionTimes {
             revisions: widened, labeled: widened == labeled ? nil : max(1, labeled.lowerBound))
     }
 
-    /// The range from the last revision labeled before `second` to the revision just before the next labeled one.
+    /// The candidates, ignoring clock jumps: the last revision labeled before `second`, and unlabeled ones after it.
     private func revisions(atLabel second: Int64) throws(StorageError) -> ClosedRange<Int64> {
         let current = try KeyReader(connection: connection).currentRevision()
         var (low, high): (Int64, Int64) = (0, current)
@@ -117,7 +117,7 @@ package struct RevisionTimes {
 
 /// Records times inside the writer's open transaction; confined to the replica loop.
 package final class RevisionTimeWriter {
-    /// How long the times of compacted revisions are kept, so that the archive can still look them up.
+    /// How long the times of compacted revisions are kept, so that the continuous backup can still look them up.
     private static let keptSeconds: Int64 = 86_400
     private static let trimmedRowsMax = 64
     private static let droppedRowsMax = 10_000
@@ -177,7 +177,7 @@ package final class RevisionTimeWriter {
             drop.bind(1, second)
             try drop.run()
             newest = try times.span(atOrBefore: .max)
-            // Rows with later times remain; the next batch deletes more of them.
+            // Record nothing while rows with later times remain; the next batch deletes more of them.
             if newest?.second ?? second > second { return }
         }
         if let span = newest, span.second == second, span.last + 1 == revisions.lowerBound {
