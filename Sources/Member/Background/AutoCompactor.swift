@@ -63,7 +63,8 @@ struct AutoCompactor: Sendable {
         candidate = nil
         guard target > compacted, target > 0, now >= nextCompaction else { return nil }
         if case .periodic = mode {
-            // Aim at the tenth sample from now, less half an interval, because this call may run just after its sample.
+            // Compact again at the tenth sample from now. This call may run slightly after a sample, so subtract half
+            // an interval, or the compaction would slip to the eleventh.
             nextCompaction = now.advanced(
                 milliseconds: interval * Self.samplesPerInterval - interval / 2)
         }

@@ -5,12 +5,12 @@
 internal import Etcd
 internal import Storage
 
-/// The part of the background work that goes into one batch.
+/// The background work that goes into one batch, the transaction that the leader replicates through the log.
 struct DueWork {
     var expired: [Int64] = []
-    /// The digests of logins that have been idle for too long.
+    /// The token digests of logins that have been idle for too long.
     var expiredLogins: [[UInt8]] = []
-    /// Leases whose remaining TTL is to be persisted.
+    /// Leases to checkpoint, which means to persist their remaining TTL.
     var checkpoints: [Int64] = []
     /// Keepalive responses that wait for the checkpoints.
     var renewed: [ProposedBatch.Response] = []
@@ -26,7 +26,6 @@ struct DueWork {
     /// True raises the disk-full alarm, false clears it, and nil leaves it unchanged.
     var diskAlarm: Bool?
     var clearsQuotaAlarm = false
-    /// Whether to raise the CORRUPT alarm for this member.
     var raisesCorrupt = false
     /// The schedule before this work was taken from it, which `putBack` restores.
     fileprivate let former: BackgroundWork?
@@ -52,13 +51,13 @@ struct BackgroundWork {
     /// Keepalive responses that are sent when their expired lease is revoked.
     private var lateWaiters: [(lease: Int64, response: ProposedBatch.Response)] = []
     private var nextCompactionStep: Tick?
-    /// Runs only after compaction, which leaves pages partly empty.
+    /// Its steps wait until compaction has finished, because compaction leaves pages partly empty.
     private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
     /// The start of the turn that ran the last step; nil once that turn has ended.
     private var stepBegan: Tick?
-    /// Measured separately from client requests, because compaction reads old pages that may not be cached.
+    /// The estimated cost of a page read in these steps; unlike requests, compaction reads old, often uncached pages.
     private var stepLoadCost = PageLoadCost(loads: 0)
     /// The total pages that compaction, defragmentation and value rewriting have read from the database file.
     private var stepLoads = 0
@@ -66,7 +65,7 @@ struct BackgroundWork {
     /// Revisions per compaction step; halved after a failed step, and reset when the compaction finishes.
     private(set) var stepLimit: Int
     private let stepLimitMax: Int
-    /// A new leader's step size, which starts small and doubles, because this work may have crashed the old leader.
+    /// Caps a new leader's step size, starting small and doubling, because a large step may have crashed the old one.
     private var warmUpLimit = Int.max
     private let sleepMilliseconds: UInt64
     private let checkpointTTLMin: Int64
@@ -78,7 +77,7 @@ struct BackgroundWork {
     /// No work is due before this time.
     private var pausedUntil = Tick(milliseconds: 0)
 
-    /// Unrepairable corruption raises the alarm only once; it stays until an operator clears it.
+    /// Ensures that corruption raises the alarm only once; the alarm then stays until an operator clears it.
     private enum CorruptAlarm {
         case none, due, raised
     }
@@ -93,7 +92,6 @@ struct BackgroundWork {
         checkpointMilliseconds = settings.leaseCheckpointMilliseconds
     }
 
-    /// Called when the process starts.
     mutating func start(now: Tick) {
         autoCompactor.start(now: now)
         rewriting.start(now: now)
@@ -104,7 +102,7 @@ struct BackgroundWork {
         autoCompactor.sample(now: now, revision: revision)
     }
 
-    /// Called when this member becomes the leader, or replaces its writer while it leads.
+    /// Called when this member becomes the leader, and whenever it reopens its SQLite writer connection as leader.
     mutating func beginLeading(isCompacting: Bool, now: Tick) {
         nextCompactionStep = isCompacting ? now : nil
         defragmentation.nextStep = now
@@ -127,7 +125,7 @@ struct BackgroundWork {
         return renewalWaiters + lateWaiters.map(\.response)
     }
 
-    /// Handles an operator's request to defragment pages and replace stale bases; only a leader acts on it.
+    /// Handles an operator's request to defragment pages and purge overwritten values; only a leader acts on it.
     mutating func defragment(now: Tick) {
         guard isLeading else { return }
         defragmentation.isRequested = true
@@ -147,10 +145,9 @@ struct BackgroundWork {
         lateWaiters.append((id, response))
     }
 
-    /// Schedules raising or clearing the disk-full alarm.
     mutating func diskChanged(isFull: Bool) {
         diskAlarm = isFull
-        // A full disk needs the space of the free pages that were kept in reserve.
+        // On a full disk, give the free pages that are normally kept for reuse back to the file system.
         if isFull, isLeading { reclamation.nextStep = pausedUntil }
     }
 
@@ -159,9 +156,10 @@ struct BackgroundWork {
         if corruptAlarm == .none { corruptAlarm = .due }
     }
 
-    /// Called at the end of a turn, so that the pause after a step starts only now.
+    /// Called at the end of a turn; if the turn ran a step, postpones the next step by the turn's duration.
     ///
-    /// Otherwise a step that takes as long as the pause would be followed by the next at once, and delay all clients.
+    /// The pause was scheduled from the start of the turn. Without this correction, a step that takes as long as the
+    /// pause would be followed by the next at once, and delay all clients.
     mutating func ended(turn began: Tick, at now: Tick) {
         guard stepBegan == began else { return }
         stepBegan = nil
@@ -263,7 +261,7 @@ struct BackgroundWork {
         rewriting.hold(until: later)
     }
 
-    /// Called when defragmentation hits an unreadable page; a retry would fail all other work in its batch.
+    /// Gives up the pass after an error such as an unreadable page, because each retry would fail its whole batch.
     mutating func abandonDefragmentation() {
         defragmentation.abandon()
     }
@@ -284,7 +282,7 @@ struct BackgroundWork {
         stepLimit = max(minimum, stepLimit / 2)
     }
 
-    /// Restores the schedule to its state before `due` was taken, discarding changes by the batch's requests.
+    /// Restores the schedule as it was before `due` was taken, which also undoes what the batch's requests scheduled.
     mutating func putBack(_ due: DueWork) {
         if let former = due.former { self = former }
     }
@@ -297,7 +295,7 @@ struct BackgroundWork {
             ids += leases.soonest(
                 ReplicaLimits.leaseCheckpointsPerBatchMax, longerThan: checkpointTTLMin)
         }
-        // Route further renewals of these leases through the replica, which persists them.
+        // Stop the event loops from renewing these leases in memory: the replica must persist the next renewal.
         for id in ids { leases.unshare(id) }
         return ids
     }
@@ -327,7 +325,8 @@ struct BackgroundWork {
         }
         let connection = executor.keys.reader.connection
         let loadsBefore = connection.pageLoads
-        // Followers read watch events from the history, so a batch must not compact away its own writes.
+        // Take no step in the batch that began the compaction. The step could remove revisions that this batch wrote,
+        // and followers still have to read their watch events from those.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
         if due.rewritesValues { try rewriteValues(on: executor) }
@@ -360,25 +359,25 @@ struct BackgroundWork {
         nextLeaseCheck = executor.now
     }
 
-    /// Responds to late keepalives whose lease is gone; the rest wait for the revocation, or fail under corruption.
+    /// Responds to keepalives that arrived after their lease expired, once that lease has been revoked.
     private mutating func respondToLateKeepAlives(
         _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) {
         for waiter in due.late {
-            // An unexpired lease with this ID was granted since, and is a different lease.
+            // Respond if the lease is gone. An unexpired lease with this ID is a new one, granted after the revocation.
             guard let lease = executor.leases[waiter.lease], lease.deadline <= executor.now else {
                 responses.append(waiter.response)
                 continue
             }
             guard !executor.isCorrupt else {
-                // Fail instead of waiting; etcd's leader would block the whole stream until the alarm is cleared.
+                // No lease is revoked under the CORRUPT alarm, so fail. etcd would block the whole stream.
                 responses.append(
                     ProposedBatch.Response(
                         to: waiter.response.origin, .failure(EtcdError.corrupt.status)))
                 continue
             }
             lateWaiters.append(waiter)
-            // Check again immediately only while batches make progress on expiry.
+            // Check again at once only if this batch expired leases; otherwise the leader would spin.
             if !due.expired.isEmpty { nextLeaseCheck = executor.now }
         }
     }
@@ -392,7 +391,8 @@ struct BackgroundWork {
         }
         defragmentation.removedCount += executor.compactor.removedCount
         if hasMore {
-            // Pause less after a step that was cut short, or a large store would grow faster than it is compacted.
+            // A step that hit its limit on page reads or time removed little. Pause less after it, or a large store
+            // would grow faster than it is compacted.
             let pause =
                 executor.compactor.wasCutShort
                 ? max(1, sleepMilliseconds / ReplicaLimits.shortStepPauseDivisor)
@@ -407,7 +407,7 @@ struct BackgroundWork {
         output.report(.compacted(revision: executor.compacted))
     }
 
-    /// Returns the size of the next step, and advances the warm-up.
+    /// Returns the size of the next step, and doubles `warmUpLimit` for the step after it.
     private mutating func nextStepLimit(_ limit: Int, on executor: Executor) -> Int {
         defer { warmUpLimit = warmUpLimit < stepLimitMax ? 2 * warmUpLimit : .max }
         return min(limit, warmUpLimit, executor.batch.budget.compactionStepMax)
@@ -451,6 +451,6 @@ struct BackgroundWork {
         if hasMore { stepBegan = executor.now }
     }
 
-    /// Whether the open batch has to sort the freelist once its transaction has ended.
+    /// Whether SQLite's freelist must be sorted after the open batch's transaction has ended; clears the request.
     mutating func takeFreelistOrderingRequest() -> Bool { reclamation.takeOrderingRequest() }
 }

@@ -26,8 +26,9 @@ struct Defragmentation {
     private var pass: Defragmenter.Pass?
     /// Under the quota alarm, a pass begins once 1 in this many rows has been removed.
     ///
-    /// Freeing a tenth of the pages clears the alarm, and a few large rows may be enough for that. But one row must not
-    /// trigger a pass: Kubernetes API servers remove one or two every five minutes, even under the alarm.
+    /// The threshold is low because freeing a tenth of the pages clears the alarm, and a few large rows may do that. It
+    /// is more than one row because Kubernetes API servers remove a row or two every five minutes, even under the
+    /// alarm.
     private static let removedRowsDivisorUnderAlarm = 100
 
     /// Runs one step of the current pass, or starts a pass if one is due; the limits are those of `Defragmenter`.
@@ -57,11 +58,11 @@ struct Defragmentation {
     }
 
     private func isDue(on executor: Executor) throws(StorageError) -> Bool {
-        // The previous leader may not have finished its pass.
+        // A new leader does not know how many rows were removed, and its predecessor may have left a pass unfinished.
         if keptCount == nil, isRequested || executor.hasQuotaAlarm { return true }
         guard removedCount > 0 else { return false }
         if isRequested { return true }
-        // Without a threshold, a store that is always nearly full would be read in full after every compaction.
+        // Require a share of the rows, or every compaction of a nearly full store would cause a scan of all of it.
         let divisor =
             executor.hasQuotaAlarm ? Self.removedRowsDivisorUnderAlarm : Defragmenter.minGainDivisor
         guard removedCount >= (keptCount ?? 0) / divisor,

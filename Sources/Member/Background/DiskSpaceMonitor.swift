@@ -6,14 +6,14 @@ package import Storage
 
 /// Polls the file system's free space; part of the replica loop.
 ///
-/// Log segments are preallocated, so the risk is the growth of the database file at the next checkpoint. As long as
-/// that growth and a reserve fit, no write can fail halfway on a full disk.
+/// Log segments are preallocated, so the risk is the next checkpoint, which writes new pages to the database file. As
+/// long as that growth and a reserve fit, no write can fail halfway on a full disk.
 package struct DiskSpaceMonitor {
     /// Space kept free for files other than the database, beyond what the next checkpoint needs.
     package static let reserveBytes: UInt64 = 8 << 20
     /// A disk that was full counts as having space again only when this much more is free.
     static let hysteresisBytes: UInt64 = 4 << 20
-    /// Optional work that grows the database stops this far from a full disk: several poll intervals at full speed.
+    /// Optional work that grows the database stops this far from a full disk, more than it writes in several polls.
     static let marginBytes: UInt64 = 32 << 20
     /// If the log has less preallocated space than this and cannot get more, writes that add data are refused.
     static let logBytesMin = 24 << 20
@@ -27,7 +27,7 @@ package struct DiskSpaceMonitor {
     private(set) var spareBytes: UInt64?
     /// Whether the disk is full or within `marginBytes` of it.
     private(set) var isNearlyFull = false
-    /// Whether the log is waiting for space; only `check` makes it retry.
+    /// Whether the log has run out of disk space; it tries to allocate more only when `check` tells it to.
     private(set) var isLogFull = false
 
     package init(disk: any Disk, directory: String) {
@@ -35,7 +35,6 @@ package struct DiskSpaceMonitor {
         self.directory = directory
     }
 
-    /// Records that the log has run out of space since the last check.
     package mutating func noteLogFull() { isLogFull = true }
 
     /// Whether the log cannot grow and its remaining space must be reserved for deletions.

@@ -4,7 +4,7 @@
 
 /// The leader's backoff state after failed batches of lease expiries.
 struct ExpiryBackoff {
-    /// The maximum key changes per revision after an expiry was too large for the log, disk or memory; else nil.
+    /// The most keys that one step (one revision) of an expiry may delete; nil unless a batch of expiries has failed.
     private(set) var stepMax: Int?
     /// Leases with a key that is too large to delete, which are tried again at `retryTime`.
     private var postponed: [Int64] = []

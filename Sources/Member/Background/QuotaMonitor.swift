@@ -4,7 +4,7 @@
 struct QuotaMonitor {
     private var isNear = false
 
-    /// Returns true when usage rises above 80% of the quota, and again only after it has fallen to 70%.
+    /// Returns true once when usage rises above 80% of the quota; usage must fall to 70% before that can happen again.
     mutating func crossesWarningThreshold(_ quota: Int64, bytesInUse: Int64) -> Bool {
         let wasNear = isNear
         isNear = bytesInUse > quota / 10 * (wasNear ? 7 : 8)

@@ -4,7 +4,10 @@
 
 internal import Storage
 
-/// Part of `BackgroundWork`.
+/// Shrinks the database file in small steps, as part of `BackgroundWork`.
+///
+/// To drop the file's last page, SQLite searches its freelist from the head. A long freelist is therefore sorted first,
+/// so that the pages that SQLite needs are at the head.
 struct SpaceReclamation {
     /// When the next step is due; nil for never.
     var nextStep: Tick?
@@ -17,7 +20,7 @@ struct SpaceReclamation {
     private static let pagesPerStep = 256
     /// With up to this many free pages, SQLite's search of the freelist takes under 10 ms for each step.
     static let unorderedPagesMax: Int64 = 1 << 14
-    /// Pages that are sorted at a time, which produces about 1 MB of log.
+    /// The number of pages that one sort moves to the head of the freelist, which produces about 1 MB of log.
     static let orderedPages = 1 << 16
     /// The pause after a step, as a multiple of the usual pause; keeps this work below 10% of a CPU core.
     private static let pausesPerStep: UInt64 = 5
@@ -28,7 +31,7 @@ struct SpaceReclamation {
     {
         let space = executor.compactor.space
         let (pages, free) = (try space.pages(), try space.freePages())
-        // Alert rules compare the whole file size with the quota, including free pages.
+        // Keep fewer free pages near the quota: operators' alerts compare it with the file size, free pages included.
         let bytesMax = executor.settings.quotaBytes.map(QuotaThresholds.low) ?? .max
         let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
         let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
@@ -37,7 +40,7 @@ struct SpaceReclamation {
             return false
         }
         if free > Self.unorderedPagesMax, orderedRange?.contains(free) != true {
-            // Writes take and add pages at the head, so sort again before all sorted pages are consumed.
+            // Sort again before the sorted pages are used up, or once writes have put many unsorted ones in front.
             orderedRange = free - Int64(Self.orderedPages) * 3 / 4...free + Self.unorderedPagesMax
             needsOrdering = true
         } else {

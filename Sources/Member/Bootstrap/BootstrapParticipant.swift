@@ -1,10 +1,10 @@
 // BootstrapParticipant.swift: what a member without a cluster reports, and the one bootstrap request it accepts.
 // Belongs here: the decision. Never here: files (ClusterSearch.swift), authenticating the request (JoinGate.swift).
 //
-// A member never bootstraps on its own, because it cannot tell its first start from a lost disk. Bootstrap requests
-// cannot create two clusters either. A member accepts at most one and persists it before acknowledging, and the initial
-// members start only once all of them have accepted it (`InitialMemberCheck`). Of two requests that share a member, at
-// most one is accepted by all.
+// A member never bootstraps on its own, because it cannot tell its first start from a lost disk. It waits for a request
+// that names the initial members, accepts at most one, and persists it before acknowledging. The initial members start
+// only once all of them have accepted the request (`InitialMemberCheck`). Two requests that share a member therefore
+// cannot both create a cluster.
 
 package import Etcd
 
@@ -59,7 +59,7 @@ package struct BootstrapParticipant: Sendable {
         return nil
     }
 
-    /// Refuses to bootstrap if a peer already has a cluster, to which this member may have belonged before a disk loss.
+    /// Refuses if a peer runs or bootstraps another cluster, which this member may have been in before a disk loss.
     private func refusalFromPeerResponses(of proposal: BootstrapProposal) -> String? {
         guard let peerResponses else {
             return "\(name) has just started and is still looking for the other members"

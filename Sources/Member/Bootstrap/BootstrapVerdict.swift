@@ -12,7 +12,7 @@ package enum BootstrapVerdict: Equatable {
     case agrees
     /// The peer restarted during the bootstrap, and cannot tell whether the bootstrap completed.
     case undecided
-    /// The peer is running in the cluster, but its tables may predate this member's first vote.
+    /// The peer runs the cluster but is not an established leader, so it may not know that this member took part.
     case running
     /// The peer is the leader, and has never seen this member.
     case admits
@@ -41,15 +41,16 @@ package enum BootstrapVerdict: Equatable {
 
     /// Whether an initial member without data may vote, given the verdicts of the other initial members.
     ///
-    /// It may vote if a quorum that includes it is bootstrapping, or if all peers respond and none runs the cluster.
-    /// Once the cluster runs, only the leader can admit it.
+    /// The danger is a member that took part earlier and then lost its disk: it would vote without the entries that it
+    /// acknowledged. So it may vote only if a quorum that includes it is bootstrapping, or if all peers respond and
+    /// none runs the cluster. Once the cluster runs, only the leader can admit it.
     ///
-    /// All peers must have been probed: until this member has published its client URLs, only the peers that it voted
-    /// for, followed or led know that it participated.
+    /// The caller must have probed all peers. Until this member's client URLs are in the member table, the only peers
+    /// that know of its participation are those that it voted for, followed or led.
     ///
     /// Undecided peers count only if all peers respond, because an unresponsive peer may have committed entries with
-    /// this member before its disk was lost. The same risk exists while the cluster runs without a leader. A leader,
-    /// however, has a quorum without this member, and that quorum has every committed entry.
+    /// this member before its disk was lost. A running peer that is not the leader leaves the same doubt. A leader does
+    /// not: it has a quorum without this member, and that quorum has every committed entry.
     ///
     /// - Parameters:
     ///   - verdicts: one for each other initial member; none may be a refusal.

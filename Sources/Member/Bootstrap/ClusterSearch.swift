@@ -16,7 +16,9 @@ package struct ClusterSearch: Sendable {
     /// The error from persisting a bootstrap request; once it is set, all requests are refused.
     package private(set) var failure: StorageError?
 
-    /// Returns nil if the member already has a cluster, or has data without an identity (which startup then refuses).
+    /// Returns nil if the directory has an identity or data, unless the member was removed from its cluster.
+    ///
+    /// Startup refuses a directory that has data but no identity.
     ///
     /// - Parameter processNonce: a random number that identifies this process.
     package init?(
@@ -34,7 +36,7 @@ package struct ClusterSearch: Sendable {
 
     // MARK: incoming requests
 
-    /// The response to a probe; nil after joining, when the running member has to respond instead.
+    /// The response to a probe; nil after joining, because the started member then responds to probes itself.
     package func response(challenge: Bytes) -> ParticipantResponse? {
         hasJoined ? nil : participant.response(challenge: challenge)
     }
@@ -73,7 +75,7 @@ package struct ClusterSearch: Sendable {
 
     /// The result of probing all addresses.
     package struct ProbeResult {
-        /// The indexes of the addresses with a running member, which can be asked in order to add this member.
+        /// The indexes of the addresses with a running member; this member asks them in turn to add it.
         package var running: [Int] = []
         /// Why the other addresses cannot be used to join.
         package var reasons: [String] = []
@@ -133,7 +135,7 @@ package struct ClusterSearch: Sendable {
         case joined(StoredIdentity)
         /// The cluster already has its desired replica count, so every other member would refuse too.
         case full
-        /// This member refused or failed, but another member may succeed.
+        /// The member that was asked refused or failed, but asking another member may succeed.
         case refused(String)
 
         /// - Parameter member: the probe response of the member that was asked.
@@ -165,7 +167,7 @@ package struct ClusterSearch: Sendable {
 }
 
 extension ParticipantResponse {
-    /// Explains why this member could not commit a request, given the error from the member or its connection.
+    /// Explains why the responding member could not commit a request, given its error or that of the connection.
     package func refusal(_ reason: String) -> String {
         guard hasNoLeader else { return "\(name): \(reason)" }
         return

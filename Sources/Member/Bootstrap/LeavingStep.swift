@@ -4,18 +4,18 @@
 package import Etcd
 internal import Storage
 
-/// The next step of a member that is about to stop, given the cluster's response to the declared replica count.
+/// The next step of a member that is about to stop and has told the cluster its StatefulSet's replica count.
 package enum LeavingStep: Equatable, Sendable {
     /// Nothing to do: the member stays in the cluster, or has already been removed.
     case done
-    /// The member stays, because the replica count is of a StatefulSet that does not match this cluster.
+    /// The member stays: not all members are pods of the StatefulSet, so its replica count is not the cluster size.
     case stays(String)
     /// The cluster has not adopted the replica count yet.
     case wait(String)
-    /// The member is surplus, and the cluster removes it once that is safe.
+    /// The member is in excess of the desired size, and the cluster removes it once that is safe.
     case leaving
 
-    /// - Parameter request: the last declaration that was sent to the cluster.
+    /// - Parameter request: the request that carried the replica count to the cluster.
     package init(
         _ response: DeclareMembersResponse, to request: DeclareMembersRequest, of name: String
     ) {
@@ -31,7 +31,9 @@ package enum LeavingStep: Equatable, Sendable {
         }
         let membership = DesiredMembership(
             members: response.members.map(MemberRow.init), declared: .anyNumber)
-        // The cluster kept a count with a later version, which happens after Kubernetes is restored from a backup.
+        // The cluster ignored the count. Either the StatefulSet does not match, or the stored count has a later
+        // version, as after Kubernetes is restored from a backup. In the second case the leader will read the count
+        // itself.
         self =
             membership.matches(statefulSet: request.statefulSet)
             ? .wait("the leader has not read the replica count yet")

@@ -9,7 +9,7 @@ struct ClusterView: Equatable, Sendable {
     /// The state of the leader's connection to a member.
     enum Contact: Int, Sendable {
         case none
-        /// Connected, but without a response for an election timeout; a failed host's connections linger for seconds.
+        /// Connected, but no response for an election timeout; connections to a failed host stay open for seconds.
         case unresponsive
         /// Connected for less than `steadyMilliseconds`.
         case recent
@@ -24,7 +24,7 @@ struct ClusterView: Equatable, Sendable {
         var contact: Contact
         /// The highest index up to which the peer's log matches the leader's.
         var match: UInt64
-        /// The newest format that the peer accepts; nil if unknown.
+        /// The newest store format that the peer accepts; nil if unknown.
         var format: StoreFormat?
     }
 

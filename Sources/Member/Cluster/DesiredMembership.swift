@@ -22,8 +22,9 @@ package struct DeclaredMembers: Equatable, Sendable {
 
     /// Reads the most recently declared size.
     ///
-    /// An operator, or a release that does not know pod ordinals, may have updated only the count. `pods` is therefore
-    /// derived from the first ordinal and the count, and only if the stored version comes from a StatefulSet.
+    /// An operator, or an older release that does not know pod ordinals, may have updated only the count. The end of
+    /// `pods` is therefore computed from the count. `pods` is set only if the count was stored with a version, which
+    /// shows that it came from a StatefulSet.
     package init(_ meta: MetaTable) throws(StorageError) {
         let count = max(0, try meta.value(.declaredMembers) ?? 0)
         let start = try meta.value(.declaredPodsStart) ?? 0
@@ -48,8 +49,8 @@ package struct DesiredMembership: Sendable {
     /// Names are in natural sort order (n-2 before n-10), so the highest ordinals leave first, and a member whose
     /// ordinal is below the desired size never leaves.
     ///
-    /// A pod that Kubernetes is stopping is surplus even if the cluster is below the desired size: it would become an
-    /// unavailable voter, and the pods that should run may be about to join.
+    /// A pod that Kubernetes is stopping is surplus even if the cluster is below the desired size. If it stayed, it
+    /// would become an unavailable voter, and the pods that should run in its place may be about to join.
     package var surplus: [MemberRow] {
         guard declared.count > 0 else { return [] }
         let ordered = members.sorted { Self.isBefore($0, $1) }
@@ -71,8 +72,9 @@ package struct DesiredMembership: Sendable {
         // Remove disconnected members first, which shrinks the quorum for the next removal.
         if let member = surplus.first(where: { down.contains($0.id) }) { return member }
         guard let next = surplus.first, next.role == .voter else { return surplus.first }
-        // Pending promotions go first, or the cluster would temporarily tolerate one failure fewer. But surplus members
-        // eventually stop whether removed or not, so do not wait unless the remaining voters are a majority.
+        // Wait for pending promotions, or the cluster would temporarily tolerate one failure fewer. But wait only if
+        // the voters that stay are a majority: surplus members eventually stop even if they are not removed, and would
+        // then take the quorum with them.
         let nextToRemove = surplus.map(\.id)
         let staying = members.filter { !nextToRemove.contains($0.id) }
         let isMajorityStaying =
@@ -107,8 +109,8 @@ package struct DesiredMembership: Sendable {
 
     /// Whether a member with this name would be surplus as soon as it joined.
     package func isSurplus(joining name: String) -> Bool {
-        // The highest ID sorts after a member of the same name; otherwise the joiner would be added and removed in a
-        // loop.
+        // With the maximum ID, the joiner sorts after an existing member of the same name. If it sorted first, it would
+        // be admitted now, might then be removed as surplus under its real ID, and would join again in a loop.
         let row = MemberRow(id: .max, name: name, peerURLs: [], clientURLs: [], role: .learner)
         return DesiredMembership(members: members + [row], declared: declared).surplus.contains {
             $0.id == .max
@@ -117,7 +119,8 @@ package struct DesiredMembership: Sendable {
 
     /// The next learner to promote among those that have caught up; nil if there is none.
     ///
-    /// A fourth voter only enlarges the quorum, so it stays a learner until a fifth is ready or a voter leaves.
+    /// An even number of voters enlarges the quorum but tolerates no more failures. So with three voters, for example,
+    /// a learner waits until a second learner is ready or a voter leaves.
     package func nextToPromote(among ready: [UInt64]) -> UInt64? {
         let leaving = surplus.map(\.id)
         let ready = ready.filter { !leaving.contains($0) }

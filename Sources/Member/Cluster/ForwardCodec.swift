@@ -7,7 +7,8 @@
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
-// Term and round are the sender's at the time of sending; the leader treats them like a heartbeat response.
+// The sender's Raft term and read round (which numbers the heartbeats that confirm a leader for linearizable reads) are
+// those at the time of sending. The leader treats them like a heartbeat response.
 
 internal import Calls
 package import Etcd
@@ -83,11 +84,12 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isLightlyLoaded = false
     /// Whether the message is an API v2 command.
     ///
-    /// Older releases decode it as a revocation of lease 0, which never exists, and so reject it harmlessly.
+    /// It is sent with the kind `leaseRevoke`. Older releases ignore this flag and try to revoke lease 0, which never
+    /// exists, so they reject the request harmlessly.
     var isV2 = false
-    /// Whether the message is a `FormatRequest`, which older releases also reject as a revocation of lease 0.
+    /// Whether the message is a `FormatRequest`; it is sent as `leaseRevoke` for the same reason as a v2 command.
     var isFormat = false
-    /// Whether the message is an `ArchiveRequest`, which older releases also reject as a revocation of lease 0.
+    /// Whether the message is an `ArchiveRequest`; it is sent as `leaseRevoke` for the same reason as a v2 command.
     var isArchive = false
     var isFence = false
     var isRetry = false
@@ -225,9 +227,7 @@ extension ForwardedRequestFields {
         return request
     }
 
-    /// Decodes the request body.
-    ///
-    /// - Throws: `unknownKind` for a kind that only a newer release knows, or the message's decoding error.
+    /// Decodes the body; throws `unknownKind` for a kind that only a newer release knows, or a decoding error.
     func body() throws(WireError) -> ReplicaRequest.Body {
         if isV2 { return .v2(try V2Command(decoding: message.array)) }
         if isFormat { return .format(try FormatRequest(decoding: message.array)) }
@@ -293,7 +293,7 @@ extension ForwardedRequestFields {
 package struct ForwardedResponseFields: WireMessage, Hashable {
     var sequence: UInt64 = 0
     var index: UInt64 = 0
-    /// 0 for a response message, 1 for `notTaken`, otherwise 1 plus the gRPC code of the failure.
+    /// 0 for a response message, 1 if the receiver was not the leader (`notTaken`), else 1 plus the error's gRPC code.
     var outcome: UInt64 = 0
     var message = Bytes()
     var text = ""

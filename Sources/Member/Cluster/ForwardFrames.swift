@@ -9,13 +9,13 @@ package import Etcd
 internal import Storage
 
 package enum ForwardFrames {
-    /// The size at which a new frame is started: a fifth of the channel's limit.
+    /// The size at which a new frame is started: a fifth of the largest frame that the peer connection accepts.
     static let frameBytesMax = 4 << 20
     /// The largest request that is forwarded; a larger one would not fit in the log either.
     package static let requestBytesMax = 16 << 20
     /// The largest response that is returned; the forwarding member buffers it until it is complete.
     ///
-    /// A connection may exceed its usual queue limit by this much, so that one large response does not block others.
+    /// A connection's send queue may exceed its limit by up to this much, so that a large response blocks no others.
     package static let responseBytesMax = 256 << 20
 
     /// Builds the frames for requests, each with the sequence numbers that it carries.

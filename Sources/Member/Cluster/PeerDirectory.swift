@@ -1,9 +1,10 @@
 // PeerDirectory.swift: the cluster's members as known to this member, and which peers may connect.
 // Belongs here: admission. Never here: connections (PeerNetwork.swift), the member table itself (Storage).
-// Source: Rules.md K5: a removed ID is never reused. A member that was offline may find that the leader is a member
-// that was added meanwhile; etcd also admits any peer that knows the cluster ID and was not removed.
-// A joining member replays the log from the start, so until it applies its own addition, its member table is older than
-// the member list that it received when joining.
+// Source: Rules.md K5: a removed ID is never reused.
+// The local member table can be outdated, so two kinds of peers outside it are admitted too. A provisional peer may
+// have been added or moved while this member was offline, and may even be the leader (etcd admits any peer that knows
+// the cluster ID and was not removed). Seed members are those in the list that this member received when it joined. It
+// replays the log from the start, so its table is older than that list until it applies its own addition.
 
 package import Calls
 package import Etcd
@@ -24,17 +25,19 @@ package final class PeerDirectory {
 
     /// Known members that have taken part in consensus since this process started.
     private var participants: [UInt64] = []
-    /// Whether an initial member may not have published its client URLs, so only `participants` shows that it ran.
+    /// Whether a voter's client URLs may still be missing from the table; then only `participants` shows that it ran.
     private var awaitsInitialMembers = true
 
-    /// Evidence that this member's data is superseded; once set, no peer is admitted or gets a bootstrap response.
+    /// Evidence that a peer has the cluster's real data and this member does not.
+    ///
+    /// Once it is set, no peer is admitted or gets a bootstrap response.
     private var supersession: Supersession?
     /// The peer URLs that this process advertises; empty if they are not to be checked.
     private var ownURLs: [String] = []
     /// The number of initial members, including this one; 0 if this member did not bootstrap the cluster.
     package private(set) var initialMemberCount = 0
     private var beganEmpty = false
-    /// Whether this member migrated alone from an etcd server that had run, as opposed to a fresh, deliberate restore.
+    /// Whether this member migrated as the only member from an etcd that had run, rather than from a fresh restore.
     private var migratedAsSingleNode = false
     /// The persisted outcome of the migration from etcd; nil if there was none.
     package private(set) var migrationState: MigrationState?
@@ -51,7 +54,7 @@ package final class PeerDirectory {
     ///   - isBootstrapping: whether this is an initial member that started without data. A member with data must never
     ///     claim this, even before it has read its member table: a peer that lost its disk would conclude that the
     ///     cluster is new, and vote.
-    ///   - isUndecided: whether this is an initial member for which `OpenedStore.isUndecided` holds.
+    ///   - isUndecided: whether this initial member has applied nothing, and so cannot know if the bootstrap completed.
     ///   - status: the source of the current leader.
     init(
         _ rows: [MemberRow], ownID: UInt64, isBootstrapping: Bool, isUndecided: Bool = false,
@@ -129,7 +132,7 @@ package final class PeerDirectory {
             status.isUnreached && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
     }
 
-    /// Checks any peer's hello, before its IDs are validated; returns new evidence that the local data is superseded.
+    /// Checks a peer's hello (handshake), even one with wrong IDs; returns new evidence that local data is superseded.
     package func detectSupersession(
         _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil,
         by identity: Identity
@@ -168,16 +171,17 @@ package final class PeerDirectory {
 
     /// Whether the peer's data comes from a different migration of the same etcd cluster.
     ///
-    /// Incarnations also distinguish migrations, but only after the first commit.
+    /// The incarnations would differ too, but a cluster has no incarnation until its first commit.
     package func isFromOtherMigration(_ hello: PeerHello) -> Bool {
         let (own, theirs) = (status.migration, hello.history.migration)
         return own != 0 && theirs != 0 && own != theirs
     }
 
-    /// Records that the sender has taken part in consensus, and so can be without data only after losing its disk.
+    /// Records that the sender has taken part in consensus; if it later appears without data, it has lost its disk.
     ///
-    /// Votes and append acknowledgements are sent only after they are persisted, and a leader has persisted its own
-    /// vote. Called for every message; once all initial members have published their URLs, it only reads a flag.
+    /// Only messages that prove persisted state count: votes and append acknowledgments are sent after they are
+    /// persisted, and a leader has persisted its own vote. This is called for every message, but returns at once when
+    /// all voters have client URLs in the table.
     package func note(_ message: Message) {
         guard awaitsInitialMembers else { return }
         switch message.body {
@@ -196,7 +200,8 @@ package final class PeerDirectory {
     package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse?
     {
         let hasTakenPart = participants.contains(request.memberID)
-        // An outdated member table may omit a member, or list it as unstarted although it ran and then lost its disk.
+        // Respond only from a reliable table. An outdated one may omit a member, or list it as never started although
+        // it ran and then lost its disk.
         let mayRespond = seedMembers.isEmpty && (isKnown || isBootstrapping || isUndecided)
         guard mayRespond || hasTakenPart, supersession == nil else { return nil }
         var response = BootstrapResponse.empty
@@ -284,7 +289,7 @@ package final class PeerDirectory {
         return .accept
     }
 
-    /// The refusal message for a removed member, whichever member its hello addresses; nil if not known to be removed.
+    /// The refusal message if the hello is from a removed member, even if it is addressed to another member; else nil.
     package func removal(of hello: PeerHello) -> String? {
         guard hello.channel != .bootstrap, status.isSameIncarnation(hello.history.incarnation),
             !isFromOtherMigration(hello)
@@ -297,7 +302,7 @@ package final class PeerDirectory {
             ? "member \(member.idText) was removed from the cluster; its ID cannot be reused" : nil
     }
 
-    /// Whether a process that asks to replace a member presented a certificate that is valid for that member.
+    /// Whether a process may replace member `id`: false if its certificate is for none of that member's hosts.
     package func isMember(_ id: UInt64, presenting certificate: (any HostCertificate)?) -> Bool {
         guard let certificate, let row = members.first(where: { $0.id == id }) else { return true }
         return certificate.isForMember(at: row.peerURLs)
@@ -309,20 +314,21 @@ package final class PeerDirectory {
 
     /// Whether a peer with an unknown ID or URL may have been added or moved while this member was offline.
     ///
-    /// False while another member is known to lead, because that leader will replicate the membership. Otherwise the
-    /// peer needs a log that this member would vote for. That excludes a stale clone of a moved member, which must get
-    /// no messages: it would vote without the entries that the real member acknowledged. The peer must also know the
-    /// incarnation, which only members' data contains; a certificate for a self-declared host proves only ownership of
-    /// that host.
+    /// No peer is believed while another member is known to lead, because that leader will replicate the membership.
+    /// Otherwise the peer must meet two conditions:
+    /// - Its log is recent enough that this member would vote for it. This excludes a stale clone (a copy) of a moved
+    ///   member, which would vote without the entries that the real member acknowledged.
+    /// - It knows the incarnation, which only members' data contains. A certificate is not enough: it proves that the
+    ///   peer owns the host that it names, not that it is a member.
     ///
-    /// With two voters, this member has every committed entry and no clone of the other voter can undo one, so a
-    /// lagging log is accepted. Otherwise a wrong URL in the table would cut off the other voter permanently, because
-    /// correcting the URL needs its vote.
+    /// The only other voter may have a lagging log. With two voters this member has every committed entry, so no clone
+    /// can undo one. Without this exception, a wrong URL in the table would cut off the other voter permanently,
+    /// because correcting the URL needs its vote.
     ///
-    /// This member knows no incarnation if it has no data or cannot read a page. During an upgrade no member may know
-    /// one, because the first upgraded leader generates it. An unknown peer is then admitted regardless of its log, but
-    /// only on the log channel, which is all that this member needs; forwarded requests and page requests are refused.
-    /// A known member at a new URL still needs an up-to-date log, because it may be a stale clone.
+    /// This member knows no incarnation if it has no data, cannot read a page, or is in an upgrade in which no leader
+    /// has generated one yet. It then admits an unknown peer regardless of its log, but only for Raft messages (the log
+    /// channel), which is all that this member needs. Forwarded requests and page requests are refused. A known member
+    /// at a new URL still needs an up-to-date log, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
         let leader = status.leader
         let incarnation = status.incarnation

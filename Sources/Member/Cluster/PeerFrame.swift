@@ -1,6 +1,6 @@
 // PeerFrame.swift: the kinds of frames that members send each other.
 // Belongs here: the frame numbers and their channels. Never here: the payloads.
-// Numbers are never reused; Transport reserves 0 for its pings.
+// A channel is a connection for one purpose (`PeerChannel`). Numbers are never reused; 0 is Transport's ping.
 
 package import Storage
 
@@ -25,13 +25,13 @@ package enum PeerFrame: UInt8 {
         version >= 7 ? .encodedValues : .plain
     }
 
-    /// Log channel: a Raft message; forward channel: a heartbeat that must not wait behind entries.
+    /// Log channel: a Raft message; also on the forward channel, for a heartbeat that must not queue behind entries.
     case raft = 1
     /// Forward channel: requests for the leader to execute.
     case requests = 2
     /// Forward channel: the responses to forwarded requests.
     case responses = 3
-    /// Snapshot channel, to the source: the state that the requesting member already has.
+    /// Snapshot channel, to the snapshot's source: the state that the requesting member already has.
     case snapshotBaseline = 4
     /// Snapshot channel, from the source: a description of the snapshot's state, then its pages, then the end marker.
     case snapshotState = 5
@@ -49,14 +49,15 @@ package enum PeerFrame: UInt8 {
     case echoResponse = 13
     /// Snapshot channel, to the source: requests individual pages to repair corruption.
     case pagesRequest = 14
-    /// Snapshot channel, from the source: the requested pages that it has, then the end marker; more requests may
-    /// follow.
+    /// Snapshot channel, from the source: those requested pages that it has, then the end marker for this request.
     case pageCopies = 15
     case pageCopiesEnd = 16
-    /// Bootstrap channel: the migration election, and a fetch of the winner's data; both get a `bootstrapResponse`.
+    /// Bootstrap channel: a request in the election of the member whose etcd data is migrated, and a request for a
+    /// chunk of the winner's data; both get a `bootstrapResponse`.
     case migrationRequest = 17
     case migrationChunk = 18
-    /// Bootstrap channel: a discovery probe; it and the next three get a `bootstrapResponse` (`ParticipantResponse`).
+    /// Bootstrap channel: a discovery probe; like the next three, it gets a `bootstrapResponse` frame, which for a
+    /// probe carries a `ParticipantResponse`.
     case participantRequest = 19
     /// Bootstrap channel: asks a waiting member to bootstrap a cluster (`AuthenticatedRequest` of `BootstrapProposal`).
     case bootstrapProposal = 20

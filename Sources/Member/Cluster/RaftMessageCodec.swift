@@ -1,9 +1,9 @@
 // RaftMessageCodec.swift: the wire encoding of Raft messages.
 // Belongs here: encoding, and decoding from connection buffers. Never here: connections (Transport), the meaning of the
 // fields (MessageFields.swift).
-// The format is that of Message+Bytes.swift, followed by: 12 the cluster's incarnation  13 whether the disk is full
-// 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
-// 16 the newest format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
+// The protobuf fields are those of Message+Bytes.swift, followed by the sender's stamp:
+//   12 the cluster's incarnation  13 whether the disk is full  14, 15 term and index of `lostThrough`
+//   16 the newest store format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
 //   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one
 
 internal import Etcd
@@ -20,9 +20,9 @@ package struct SenderStamp: Hashable, Sendable {
     var lostThrough = EntryID.zero
     /// The newest store format that the sender allows the cluster to use.
     var acceptedFormat = StoreFormat.plain
-    /// The sender's receipts for the entries in the message.
+    /// Lists the forwarded requests that each entry in the message holds, with their responses.
     var receipts: [EntryReceipts] = []
-    /// Set only on heartbeats, vote requests and their responses.
+    /// The sender's memory limit and free disk space; set only on heartbeats, vote requests and their responses.
     var capacity = MemberCapacity()
 }
 

@@ -1,7 +1,7 @@
 // ReconfigurationRules.swift: whether a membership change would leave a cluster that can still commit.
 // Belongs here: the quorum checks of --strict-reconfig-check. Never here: executing a change (Executor+Cluster.swift),
 // joint quorums (Raft).
-// Source: Rules.md K3-K6; K3's newer rule (3.5.30, 3.6.11), which lets a cluster grow while a minority is down.
+// Source: Rules.md K3-K6. K3 is as in etcd 3.5.30 and 3.6.11, which let a cluster grow while a minority is down.
 
 internal import Etcd
 internal import Storage
@@ -22,7 +22,7 @@ struct ReconfigurationRules {
         members.count { !$0.name.isEmpty }
     }
 
-    /// Counts the voters with a steady connection, including this member.
+    /// Counts the voters that have been connected for `ClusterView.steadyMilliseconds`, including this member.
     private func connected(_ voters: [MemberRow]) -> Int {
         voters.count { $0.id == ownID || view.contact(with: $0.id) == .steady }
     }
@@ -34,7 +34,8 @@ struct ReconfigurationRules {
 
     /// Refuses an addition unless enough existing voters are started and connected to form the enlarged quorum.
     ///
-    /// For a new voter, members that are still joining count as voters, as in etcd. A sole member may add another (K4).
+    /// When a voter is added, members that await automatic promotion (`joining`) count as voters, as they would in
+    /// etcd. A sole member may add another (K4).
     func checkAdding(isLearner: Bool) throws(EtcdError) {
         let voters = isLearner ? voters : members.filter { $0.role != .learner }
         if !isLearner {
@@ -65,8 +66,8 @@ struct ReconfigurationRules {
         guard Self.started(rest) >= Self.quorum(of: rest.count) else {
             throw .notEnoughStartedMembers
         }
-        // A disconnected voter is not part of the working quorum. But its connection may have just broken, so still
-        // check that the remaining voters form a quorum.
+        // Removing a connected voter leaves one connected voter fewer. Removing a disconnected one does not, but the
+        // cluster may just have lost its quorum with that voter, so check that enough of the rest respond.
         let isLost = id != ownID && view.contact(with: id) == .none
         let count = isLost ? responsive(rest) : connected(voters) - 1
         guard count >= Self.quorum(of: rest.count) else { throw .unhealthy }

@@ -1,7 +1,8 @@
 // Supersession.swift: detects a single-node cluster that was bootstrapped in place of an existing, larger cluster.
 // Belongs here: the decision and its message. Never here: the marker file (DataDirectory+Superseded.swift), stopping.
 // Why: the first member of a cluster that grew by `member add` lists only itself in --initial-cluster. After losing its
-// disk it has no peer to ask, and bootstraps the same IDs again. Only the members that dial it can reveal this.
+// disk it has no peer to ask, and bootstraps an empty cluster with the same IDs. It learns that this store is
+// superseded only from the hello (handshake) of a member of the real cluster that connects to it.
 
 internal import Calls
 internal import Etcd
@@ -15,7 +16,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         case otherIncarnation
         /// Data of a cluster with another ID, which lists this member's ID at this address.
         case otherCluster(UInt64)
-        /// Data of this incarnation, although this member, the sole voter and leader, has no record of adding the peer.
+        /// Data of this incarnation, but this member has no record of adding the peer, so its own data is an old copy.
         case forgottenMember
         /// etcd's data under the same cluster id.
         case etcdData
@@ -35,7 +36,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
 
         /// Whether no other member has ever joined the cluster that this member bootstrapped.
         ///
-        /// Once another member has joined, the cluster is evidently intended, and a stale process must not stop it.
+        /// Once another member has joined, the operator evidently wants this cluster, and no outdated peer may stop it.
         var hasAlwaysBeenSingleNode: Bool {
             #if SIMULATION
                 if PeerBug.strayStopsCluster.isPlanted { return isSoleInitialMember }
@@ -64,8 +65,8 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             !local.knows(hello.from)
         else { return nil }
         if hello.clusterID != local.identity.clusterID {
-            // If this process started with data, the local store may be the real one and the other cluster the
-            // accident.
+            // Give way only if this process started without data. Otherwise the local store may be the real one, and
+            // the other cluster the one that was created by accident.
             guard local.hasAlwaysBeenSingleNode, local.beganEmpty,
                 hello.to == local.identity.memberID
             else {
