@@ -1,7 +1,7 @@
 // DataDirectory+State.swift: classifies a member's files for the decision on how to start.
 // Belongs here: the marker NEW, and the classification. Never here: the decision (Start/).
-// An identity without a log is normal only briefly during the first start, while NEW exists. In any other case a
-// missing log counts as lost, whichever other files are missing too.
+// The marker file NEW exists during the first start, the only time at which a directory may have an identity but no
+// log. Without NEW, a missing log counts as lost, even if the database or other files are missing too.
 
 package import Storage
 
@@ -16,11 +16,12 @@ extension DataDirectory {
             if try wasRemoved() { return .member }
             return try hasSegment() || isNew ? .member : .logMissing
         }
-        // A removed member's files are not needed, and a new member has at most a partly built migration.
+        // There is no identity. A removed member's data may be discarded, and so may data beside NEW, which is at most
+        // a partly built migration from etcd.
         if try wasRemoved() { return .none }
         if !isNew, try hasData() { return .identityMissing }
         if try wasRefused() { return .refused }
-        // Until the first checkpoint the database is empty, and all data is in the log.
+        // The database is empty until the first checkpoint, so db.meta without a log means that data may be lost.
         if !isNew, try has("\(path)/db.meta"), try !hasSegment() { return .identityMissing }
         return try wasMigrated() ? .migrating : .none
     }

@@ -4,7 +4,7 @@
 internal import Etcd
 package import Storage
 
-/// The folder that holds a member's store, locked for this process: DIR is DATA/member/martlet (`DataLayout`).
+/// The locked folder that holds a member's store: DIR below is `member/martlet` inside `--data-dir` (`DataLayout`).
 ///
 ///     DIR/LOCK       held while a process uses the directory
 ///     DIR/identity   member ID, cluster ID and the initial or seed members, as text
@@ -43,8 +43,8 @@ package struct DataDirectory {
         } catch {
             throw .disk(error)
         }
-        // A restore writes the identity after all else is durable, so with an identity only the marker is left to
-        // remove.
+        // A restore writes the identity file after all else is durable. If that file exists beside UNFINISHED, the
+        // restore is complete and only the marker is left to remove.
         guard isOwned || !isMarked else { throw .unfinished(directory: path) }
         log = try LogDirectory(of: path, in: logFolder, hasBegun: hasBegun, disk: disk)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(path) }
@@ -76,7 +76,7 @@ package struct DataDirectory {
         try removeStore()
     }
 
-    /// Deletes the identity, database and log of an unfinished or unowned store.
+    /// Deletes the identity file, the database and the log.
     package func removeStore() throws(StorageError) {
         do throws(DiskError) {
             for name in ["identity", "identity.new", "db", "db.pages", "db.meta"] {
@@ -96,13 +96,13 @@ package struct DataDirectory {
     /// The directory at the root of a newly created file system.
     package static let lostAndFound = "lost+found"
 
-    /// The path of the UNFINISHED marker in a directory.
     package static func marker(_ path: String) -> String { "\(path)/\(markerName)" }
 
     /// Whether a directory holds no data that must be preserved.
     package static func isFree(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
-        // With an identity file the store is complete; it may be an older store that was copied in beside the marker.
+        // The files of an unfinished attempt may be discarded. But a store with an identity file is complete: it may be
+        // an older store that was copied in beside the marker.
         guard !names.contains(markerName) else { return !names.contains("identity") }
         // A server whose start was refused leaves a lock, an empty log, self-signed certificates and marker files.
         let harmless = [
@@ -129,8 +129,8 @@ package struct DataDirectory {
             default: guard error.isUnsupported else { throw error }
             }
             // The parent is inaccessible, or its file system (such as a container image) cannot sync directories. That
-            // is harmless for an existing directory. A new directory is itself synced before use, and on ext4, XFS and
-            // btrfs the journal then persists its entry too.
+            // is harmless if the directory already existed. A new directory is itself synced before use, and on ext4,
+            // XFS and btrfs that also persists its entry in the parent.
         }
     }
 
@@ -207,7 +207,7 @@ package struct DataDirectory {
     /// The marker that records why a peer refused this member's bootstrap; removed when a new identity is set.
     package var refusalPath: String { "\(path)/\(Self.refusalName)" }
 
-    /// The marker that records that `--force-new-cluster` was applied, and has been set at every start since.
+    /// The marker that shows that `--force-new-cluster` was applied, and that every start since has had that flag.
     package var forcedMark: String { "\(path)/\(Self.forcedName)" }
 
     /// Whether a peer refused this member's bootstrap at an earlier start.
@@ -247,7 +247,7 @@ package struct DataDirectory {
     package func setIdentity(_ identity: StoredIdentity) throws(StorageError) {
         do throws(DiskError) {
             try disk.replace(identityPath, with: identity.text)
-            // Not synced: if a crash restores the marker, it is ignored beside the identity of a member that joined.
+            // No sync is needed: if a crash brings REFUSED back, it is ignored, because the member has joined.
             try disk.remove(refusalPath)
         } catch {
             throw .disk(error)

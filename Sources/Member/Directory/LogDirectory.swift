@@ -2,8 +2,9 @@
 // Belongs here: the file DIR/log, and the owner file of a separate log. Never here: the log itself (Storage), the rest
 // of the data directory (DataDirectory.swift).
 //
-// DIR/log is either the log directory or a file that points to it (`LogMark`). A separate log has a file `owner` with
-// the same random number, the mark. Each start renews the mark, so that an older copy of either side no longer matches.
+// DIR/log, in the data directory, is either the log directory or a file that points to a separate one (`LogMark`). That
+// file and the separate log's file `owner` hold the same random number, the mark. Each start renews the mark, so that
+// an older copy of either directory no longer matches the other.
 
 package import Storage
 
@@ -17,7 +18,7 @@ package struct LogDirectory {
     /// The lock on a separate log, needed because a copy of the data directory would have its own LOCK file.
     private let lock: (any DiskLock)?
 
-    /// The subdirectory that is created in `--wal-dir`, because etcd's files are directly in that directory.
+    /// The subdirectory of `--wal-dir` that holds the log, apart from etcd's own files in `--wal-dir` itself.
     static let folderName = "martlet-log"
     private static let ownerName = "owner"
     /// The files in a log directory that are not part of the log.
@@ -76,7 +77,8 @@ package struct LogDirectory {
             return known.map { .separate($0) } ?? .inDataDirectory
         }
         let owner = try LogMark.read("\(target)/\(ownerName)", disk)
-        // Operators may move a separate log with its mark, or move an unmarked log out of the data directory.
+        // An operator may have moved a separate log to `target`; then its mark still matches. A log that was moved out
+        // of the data directory has no mark, and is accepted below.
         if let known, let owner, owner.matches(with: known) {
             return .separate(LogMark(marks: known.marks, location: target))
         }
@@ -131,7 +133,7 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in
             let owner = LogMark(marks: marks, location: directory)
             try disk.replace("\(path)/\(ownerName)", with: owner.text)
-            // Remove the empty log directory, which a file cannot be renamed over.
+            // The pointer file is put in place by a rename, which cannot replace the empty log directory.
             if !isMarked { try disk.remove(defaultPath) }
             try disk.replace(defaultPath, with: LogMark(marks: marks, location: path).text)
         }
@@ -158,7 +160,7 @@ package struct LogDirectory {
             try disk.replace(ownerPath, with: LogMark(marks: [new], location: directory).text)
             try disk.replace(defaultPath, with: LogMark(marks: [new], location: path).text)
         } catch .full {
-            // A member must be able to start on a full disk to reclaim space; the marks still match.
+            // The marks still match, so go on: a member must be able to start on a full disk to reclaim space.
         } catch {
             throw .disk(error)
         }

@@ -11,7 +11,7 @@ internal import Storage
 /// The contents of the data directory's `log` file or of the log's `owner` file.
 struct LogMark: Equatable {
     let marks: [UInt64]
-    /// The log's directory, or the data directory that the log was last used with.
+    /// The other directory: in the file `log` the log's location, in `owner` the data directory that last used the log.
     let location: String
 
     /// Enough for the longest possible path and the lines before it.

@@ -9,7 +9,7 @@
 internal import Etcd
 internal import Raft
 
-/// States that an entry holds the changes of a forwarded request.
+/// Tells a member that a log entry holds the changes of a request that it forwarded, in case the response gets lost.
 struct Receipt: WireMessage, Hashable {
     /// The member that forwarded the request; `sequence` is that member's number for the request.
     var member: UInt64 = 0
@@ -43,7 +43,7 @@ struct Receipt: WireMessage, Hashable {
 /// All receipts of one entry; an empty list proves that it holds no forwarded request.
 struct EntryReceipts: WireMessage, Hashable {
     var entry = EntryID.zero
-    /// An encoded list of `Receipt`, which only a member with requests in flight decodes.
+    /// An encoded list of `Receipt`; a member decodes it only while it awaits responses to forwarded requests.
     var list: [UInt8] = []
 
     static var empty: Self { Self() }

@@ -5,7 +5,9 @@
 internal import DequeModule
 internal import Raft
 
-/// Receipts keyed by entry ID, which determines them regardless of the sender and of whether the entry commits.
+/// The receipts of recent entries, which say which forwarded requests an entry holds and what their responses were.
+///
+/// An entry ID determines its receipts, so it does not matter who sent them or whether the entry commits.
 struct ReceiptTable {
     private var lists: [EntryID: [UInt8]] = [:]
     private var oldestFirst = Deque<(entry: EntryID, expires: Tick)>()

@@ -2,9 +2,10 @@
 // Belongs here: both sides of a fence. Never here: leader changes (Replica+Receipts.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// No later term will resolve such requests, so the follower forwards a fence, a barrier request. After executing it,
-// the leader refuses everything that this follower sent earlier. The log up to the index in the fence's response then
-// contains every entry that can hold one of the lost requests.
+// A follower can tell that a forwarded request had no effect once it applies an entry of a later term. If the leader
+// stays, no such entry comes, so the follower forwards a fence, a barrier request. After executing it, the leader
+// refuses everything that this follower sent earlier. Once the follower has applied the log up to the index in the
+// fence's response, it has seen every entry that can hold a lost request, and can resend those that none held.
 
 internal import Etcd
 internal import Raft
@@ -24,7 +25,8 @@ extension Replica {
 
     /// Resends the requests that a fence has proved to have had no effect.
     func resendFenced() {
-        // A stalled member may have published entries without reading their receipts.
+        // A member that corruption has stalled may have published entries without reading their receipts, which list
+        // the requests in them. It could then resend a request that was executed.
         guard !repair.isStalled else { return }
         forwards.takeFenced(applied: status.applied).forEach(requeue)
     }

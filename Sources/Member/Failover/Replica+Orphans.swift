@@ -10,7 +10,9 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Keeps a local client's request until its response is sent, for a retry if this leader is deposed first.
+    /// Keeps a local client's request until its response is sent, to retry it if this leader is deposed first.
+    ///
+    /// A sole voter (`readsLocally`) cannot be deposed, so it keeps nothing.
     func keepForRetry(_ request: ReplicaRequest) {
         if !status.readsLocally { pipeline.keepForRetry(request) }
     }
@@ -37,7 +39,7 @@ extension Replica {
         }
     }
 
-    /// Requeues a request that had no effect for the current leader; rejects it if it was not kept for a retry.
+    /// Requeues a request that had no effect, so that the current leader gets it; rejects it if it was not kept.
     func retry(_ origin: RequestOrigin) {
         guard let request = pipeline.takeForRetry(origin) else {
             return reject(origin, .leaderChanged)

@@ -3,9 +3,10 @@
 // (Replica+Forward.swift), a deposed leader's own requests (Replica+Orphans.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// A leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log.
-// A member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it
-// had the receipts of all of them and none named the request, the request had no effect and never will.
+// Each entry is replicated with receipts, which name the forwarded requests that it holds and carry their responses. A
+// leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log. A
+// member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it had
+// the receipts of all of them and none named the request, the request had no effect and never will.
 
 internal import Etcd
 internal import Raft
@@ -13,7 +14,9 @@ internal import Storage
 internal import Synchronization
 
 extension Replica {
-    /// Whether this leader may execute a request; false if it is from another term or fenced, as it may be resent.
+    /// Whether this leader may execute a request.
+    ///
+    /// False if it was forwarded in another term or before a fence (+Fence), because its sender may resend it.
     func mayExecute(_ request: ReplicaRequest) -> Bool {
         #if SIMULATION
             if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
@@ -30,7 +33,7 @@ extension Replica {
         if !isSingleNode { keep([EntryReceipts(of: entry, responses: responses)]) }
     }
 
-    /// Keeps receipts for as long as a client may wait for them: this member may be the next leader.
+    /// Keeps receipts until their requests time out, because as the next leader this member would have to send them.
     func keep(_ receipts: [EntryReceipts]) {
         #if SIMULATION
             if settings.isFirstRelease { return }
@@ -45,7 +48,7 @@ extension Replica {
         }
     }
 
-    /// Responds to the forwarded requests in newly published entries, and resends those that can no longer be in any.
+    /// Responds to the forwarded requests in newly published entries, and resends those that can no longer commit.
     func settleForwarded(by published: Range<LogIndex>) {
         guard forwards.count > 0 else { return }
         let entries = node.entries(in: published)

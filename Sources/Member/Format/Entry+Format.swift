@@ -1,13 +1,13 @@
 // Entry+Format.swift: the store format of log entries, which determines the releases that may read them.
 // Belongs here: marking and checking entries. Never here: saving and sending them (Replica+Effects.swift, Server).
-// Why: 0.5.0 and earlier would apply any pages and serve encoded values without decoding them. They refuse a log with
-// an unknown kind of entry, so the kind marks the entries that they must not replay.
+// Why: releases up to 0.5.0 know no formats. They would apply any entry, and serve compressed values without decoding
+// them. But they refuse a log with an unknown kind of entry, so a bit in the kind marks what they must not replay.
 
 package import Raft
 package import Storage
 
 extension Entry {
-    /// Added to the stored kind of an entry that leads to a state in format 2 or later.
+    /// The bit that is set in the stored kind of an entry if applying it leaves the store in format 2 or later.
     fileprivate static let formatMark: UInt8 = 0x80
 
     /// Converts an entry that was read from the log on disk.

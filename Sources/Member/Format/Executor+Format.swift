@@ -11,7 +11,7 @@ extension Executor {
         let requested =
             request.version == 0 ? .newest : StoreFormat(version: UInt8(clamping: request.version))
         let support = support(for: requested)
-        // Every member can already read the current format, even during a downgrade.
+        // Only a format above the current one needs all members' consent; they all read the current and older ones.
         if request.version > 0, requested <= converter.state.current || support.isUnanimous {
             try refuseIfCorrupt()
             try storing { () throws(StorageError) in try converter.change(to: requested) }
@@ -40,7 +40,7 @@ extension Executor {
         return support.isUnanimous ? .newest : nil
     }
 
-    /// Whether decoding more values would fill a disk or the quota, so that puts would be refused.
+    /// Whether a downgrade, which expands values to their plain form, must pause to avoid filling a disk or the quota.
     func isTooFullToConvert(bytesInUse: Int64) -> Bool {
         guard converter.state.target == .plain else { return false }
         return isAnyDiskNearlyFull(members)

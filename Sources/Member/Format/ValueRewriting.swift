@@ -1,10 +1,11 @@
-// ValueRewriting.swift: schedules the leader's rewriting of stored values: after a change of format, and to remove
-// overwritten values that survive as bases. Belongs here: when a step is due, and how large it is. Never here: which
-// rows are rewritten (Storage's FormatConverter).
+// ValueRewriting.swift: schedules the leader's rewriting of stored values, to change their format or drop stale bases.
+// Belongs here: when a step is due, and how large it is. Never here: which rows are rewritten (FormatConverter.swift).
+// A large value is stored as a delta against a base, an earlier value of its key. A base is stale once its own version
+// has been compacted: the overwritten value then stays on disk until a pass replaces the base.
 
 internal import Storage
 
-/// Part of `BackgroundWork`; it outlives a leadership, so that frequent elections do not postpone the hourly pass.
+/// Part of `BackgroundWork`; kept across leader changes, so that frequent elections do not postpone the hourly pass.
 struct ValueRewriting {
     /// The earliest time for the next step.
     private var nextStep = Tick(milliseconds: 0)
@@ -16,10 +17,10 @@ struct ValueRewriting {
 
     /// The time between two passes: a key that is updated all the time is rewritten in full at most this often.
     static let passMilliseconds: UInt64 = 3_600_000
-    /// The pause after a step of a single value has failed.
+    /// The pause after a failure at the smallest step size.
     private static let retryMilliseconds: UInt64 = 60_000
 
-    /// - Parameter limit: the size of a step, measured in key changes of equal cost.
+    /// - Parameter limit: the size of a step, as the number of key changes that would take as long.
     init(limit: Int) {
         (self.limit, limitMax) = (limit, limit)
     }
@@ -34,14 +35,14 @@ struct ValueRewriting {
 
     mutating func hold(until end: Tick) { nextStep = max(nextStep, end) }
 
-    /// Lengthens the pause after a step by the time that the step took.
+    /// Postpones the next step, to make up for the time that the last step took.
     mutating func delay(by milliseconds: UInt64) {
         nextStep = nextStep.advanced(milliseconds: milliseconds)
     }
 
     /// When the next step is due; nil for never.
     ///
-    /// - Parameter isCompacting: a pass waits for the compaction, which lists the stale bases.
+    /// - Parameter isCompacting: whether a compaction is running; a pass waits, as compaction lists the stale bases.
     func due(for format: FormatState, isCompacting: Bool) -> Tick? {
         guard format.cursor == nil else { return nextStep }
         return format.current > .plain && !isCompacting ? max(nextStep, nextPass) : nil

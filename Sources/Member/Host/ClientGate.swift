@@ -12,8 +12,9 @@ package struct ClientGate {
         case known
         /// A quorum has confirmed that the local state is up to date.
         case readable
-        /// The member table has this member's name and client URLs (K9), so membership changes count it as started and
-        /// a script that waits for this member can proceed to the next.
+        /// The member table has this member's name and client URLs (K9).
+        ///
+        /// Only then do membership changes count it as started, so a script that waits for it can safely add the next.
         case published
         /// A peer may have newer data, so the local state is served only after a quorum confirms it.
         case contested
@@ -25,7 +26,7 @@ package struct ClientGate {
         case open
         /// Start serving clients without a quorum; only requests that need none will succeed.
         case openWithoutQuorum
-        /// Check again at `until` or on a new condition; `isOverdue` means that operators should be warned.
+        /// Check again at `until`, or when a condition is reported; if `isOverdue`, warn the operator.
         case wait(until: Tick, isOverdue: Bool)
     }
 
@@ -55,12 +56,12 @@ package struct ClientGate {
 
     /// The conditions that this member's row in the member table satisfies.
     ///
-    /// A joining member that is not yet a voter satisfies none (K4), because it would refuse nearly all requests until
-    /// it catches up. After a crash, the promotion may be in the log but not yet in the table; the member then need not
-    /// wait for its peers, which may be down.
+    /// A `joining` member, a learner that awaits automatic promotion, satisfies none (K4): it would refuse nearly all
+    /// requests until it catches up. After a crash, the promotion may be in its log but not yet in the table. It then
+    /// counts as `known`, so that it can serve without its peers, which may be down.
     ///
     /// - Parameters:
-    ///   - member: the row that this member publishes for itself.
+    ///   - member: this member's name and URLs as configured, which `row` should match.
     ///   - isLearner: whether this member is a learner according to its log.
     package static func reasons(
         in row: MemberRow, of member: MemberRow, isLearner: Bool

@@ -67,7 +67,7 @@ package final class HostedMember: @unchecked Sendable {
         requests.removeAll(keepingCapacity: true)
         notifications.removeAll(keepingCapacity: true)
         if replica.endTurn(now: host.now) { return host.wake(.afterReading) }
-        // While the window of in-flight work is full, the thread serves connections and requests accumulate.
+        // While the replica has no room for more work, new requests need no turn; they accumulate in the inbox.
         let needsAnotherTurn = inbox.endTurn(
             coalescing: replica.coalescing, awaitsSaves: replica.awaitsSaves)
         host.wake(needsAnotherTurn ? .soon : .at(replica.nextWake))

@@ -32,7 +32,7 @@ package enum StopStep {
     case endTurns
     /// Close the peer connections.
     case disconnect
-    /// Write committed changes to the database file; the log must still be open to persist the checkpoint intent.
+    /// Write committed changes to the database file; a checkpoint is first recorded in the log, which must be open.
     case checkpoint
     /// Flush and seal the log.
     case sealLog

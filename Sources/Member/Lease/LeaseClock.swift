@@ -33,7 +33,7 @@ package struct Lease: Equatable, Sendable {
     /// The granted TTL in seconds.
     let timeToLive: Int64
     var deadline: Tick
-    /// The remaining seconds last persisted in `LeaseTable`; below `timeToLive` only after a lease checkpoint.
+    /// The remaining TTL in seconds as last persisted; below `timeToLive` only after a checkpoint, which persists it.
     var checkpointed: Int64
     /// The last log entry that persisted the lease; the lease must not be relied on until that entry commits.
     var entry: UInt64 = 0
@@ -59,9 +59,9 @@ struct LeaseClock: Sendable {
     private var leases: [Int64: Lease] = [:]
     // A binary heap, soonest first; ties by id, so that expiry is the same on every run.
     private var heap: [(deadline: Tick, id: Int64)] = []
-    // The leases that event loops renew directly; copies of this struct share the object.
+    // The "shared" leases, which event loops renew without the replica; all copies of this struct use one object.
     private var shared = SharedLeases()
-    // Until `until`, expiry is evaluated as of `began`, the start of the last long turn.
+    // The last long turn (`compensateForStall`): before `until`, only deadlines up to `began` count as passed.
     private var stall = (began: Tick(milliseconds: 0), until: Tick(milliseconds: 0))
     /// The commit index; a lease does not expire before the entry that persisted it is committed.
     var committedIndex: UInt64 = 0
@@ -81,7 +81,6 @@ struct LeaseClock: Sendable {
         return lease
     }
 
-    /// Adds a lease or replaces one of the same id.
     mutating func insert(_ lease: Lease) {
         _ = shared.remove(lease.id)
         leases[lease.id] = lease
@@ -111,7 +110,7 @@ struct LeaseClock: Sendable {
         stall = (began, end.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds))
     }
 
-    /// Whether a lease is past its deadline and no timely keepalive can still be unread.
+    /// Whether a lease is past its deadline, and no keepalive that arrived in time can still be waiting to be read.
     private func isExpired(_ lease: Lease, now: Tick) -> Bool {
         lease.deadline <= (now < stall.until ? stall.began : now)
     }
@@ -132,8 +131,9 @@ struct LeaseClock: Sendable {
         for id in leases.keys { unshare(id) }
     }
 
-    /// Copies only the stall compensation and the deadlines of common leases from `former`, whose lease checkpoints and
-    /// grants may belong to a discarded batch.
+    /// Copies from `former` the stall compensation, and the deadlines of the leases that both clocks have.
+    ///
+    /// Nothing else is copied, because `former` may reflect grants and lease checkpoints of a discarded batch.
     mutating func keepDeadlines(of former: LeaseClock) {
         stall = former.stall
         for var lease in leases.values {

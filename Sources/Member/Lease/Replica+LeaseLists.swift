@@ -1,6 +1,6 @@
 // Replica+LeaseLists.swift: serves lists of leases, and of a lease's keys, a few per turn.
 // Belongs here: their queue. Never here: their responses (Replica+Lease.swift).
-// Why: such a request has a few bytes, but its response may have megabytes and wait for a quorum in memory.
+// Why: such a request is tiny, but its response can take megabytes and stays in memory until a quorum confirms it.
 
 internal import Etcd
 

@@ -1,12 +1,12 @@
 // SharedLeases.swift: leases that event loops may renew directly, without a request to the replica.
 // Belongs here: renewal. Never here: expiry, and when a deadline applies (LeaseClock.swift).
-// Source: Rules.md L3. Only for a leader that is the sole voter: no other member can revoke a lease meanwhile.
+// Source: Rules.md L3. Only a sole voter shares leases, because no other member can revoke them meanwhile.
 //
 //   renewed through the replica --> shared --(revoked, expired, persisted, leadership lost)--> removed
 //
-// Invariants: a shared lease is committed and not revoked. Removing it and reading its deadline are one atomic step, so
-// a lease whose renewal was acknowledged does not expire early. After its deadline, only the replica decides what
-// happens to it.
+// Invariants: a shared lease is committed and not revoked. `remove` returns the deadline in the same atomic step, so
+// the replica misses no acknowledged renewal and never expires a lease early. Event loops do not renew a lease past its
+// deadline; only the replica decides about it then.
 
 internal import Storage
 
@@ -42,7 +42,6 @@ package final class SharedLeases: @unchecked Sendable {
         return entries[id]?.deadline
     }
 
-    /// Lets event loops renew a lease.
     func put(_ id: Int64, timeToLive: Int64, deadline: Tick) {
         monitor.lock()
         defer { monitor.unlock() }

@@ -21,7 +21,7 @@ extension MemberCapacity {
     }
 }
 
-/// The last capacity that each peer announced; kept after a disconnect, because the peer must catch up later.
+/// The last capacity that each peer announced; kept while a peer is down, because it must later apply every batch.
 struct ClusterCapacity {
     private let own: MemoryBudget
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []

@@ -2,6 +2,8 @@
 // Belongs here: the shares. Never here: finding the limit (Server/Memory), enforcing a share (its owner).
 // Source: Memory.md. The store's shares are reserved, so that no client can take memory from replication. Clients share
 // the rest through `ClientMemory`.
+// A page version is an in-memory copy of a changed database page, kept until a checkpoint has written it and no reader
+// needs it. The page table has a slot for every page of the database. A list is a large range read.
 
 package import Storage
 
@@ -38,7 +40,7 @@ package struct MemoryBudget: Equatable, Sendable {
     private var cacheAndTableBytes: Int { share(16) }
     private var writerCacheBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// The page cache size; the page table may take up to three quarters of their common share.
+    /// The page cache size: what the page table leaves of the share that the two have together, but at least a quarter.
     package func cacheBytes(databaseBytes: Int) -> Int {
         let left = cacheAndTableBytes - Self.tableBytes(databaseBytes)
         return min(64 << 20, max(left, cacheAndTableBytes / 4))
@@ -51,7 +53,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The smallest limit that leaves enough memory beside the page table of a database.
     package static func limitBytes(forDatabaseBytes bytes: Int) -> Int { 8 * tableBytes(bytes) }
 
-    /// The bytes that the page table and the leader's leases take out of the clients' share.
+    /// The bytes deducted from the clients' share for the leader's leases and for a page table that outgrew its share.
     package func overflowBytes(databaseBytes: Int, leases: Int) -> Int {
         let table = max(0, Self.tableBytes(databaseBytes) - cacheAndTableBytes / 4 * 3)
         return min(table + leases * Self.bytesPerLease, clientBytes / 4)
@@ -112,7 +114,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The limit on applied entries kept in memory for slightly lagging members; older entries are read from the log.
     var retainedEntryBytes: Int { share(128, atMost: 8 << 20) }
 
-    /// The limit on receipts of recent entries; 16 MiB holds seven seconds at 30,000 forwarded puts per second.
+    /// The limit on receipts (Receipt.swift); 16 MiB holds seven seconds' worth at 30,000 forwarded puts per second.
     var receiptBytes: Int { share(64, atMost: 16 << 20) }
 
     /// The limit on events per batch and per event loop queue; watches read any further events from the store.
@@ -139,7 +141,7 @@ package struct MemoryBudget: Equatable, Sendable {
 
     // MARK: other shares
 
-    /// Free memory that the allocator keeps at the end of a heap.
+    /// The free memory that malloc keeps at the top of a heap instead of returning it to the system.
     package var allocatorBytes: Int { share(128, atMost: 64 << 20) }
 
     /// The program's own data, its threads, SQLite's connections and the buffers of the log.
@@ -166,10 +168,10 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The memory that one list may use to sort its keys.
     package var listBytes: Int { clientBytes / 5 }
 
-    /// The limit on events in one catch-up step of watches; a larger revision is streamed to each watch.
+    /// The limit on events that lagging watches read in one step; a larger revision is streamed to each watch.
     package func watchStepBytes(loops: Int) -> Int { min(16 << 20, clientBytes / 16 / loops) }
 
-    /// The limit on the leading parts of lists that one event loop keeps encoded, to avoid reading them twice.
+    /// The limit on the first parts of lists that one event loop keeps in encoded form, so as not to read them twice.
     package func encodedListBytes(loops: Int) -> Int { min(40 << 20, clientBytes / 8 / loops) }
 
     /// The maximum concurrent lists and hashes per event loop; each has buffers for the largest value.
@@ -177,7 +179,7 @@ package struct MemoryBudget: Equatable, Sendable {
         min(max(clientBytes / loops / (10 << 20), 2), LoopStore.longReadsMax)
     }
 
-    /// The maximum pending keepalives per event loop, at 1 KiB each; those of eight loops fit in the replica's queue.
+    /// The maximum pending keepalives per event loop, at 1 KiB each; the replica's queue has room for eight such loops.
     package func keepAlivesMax(loops: Int) -> Int {
         min(4000, max(2000, 16_000 / loops), clientBytes / 10 / loops / 1024)
     }

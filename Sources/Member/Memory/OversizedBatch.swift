@@ -1,8 +1,9 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
 // Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
-// The parts of a batch are committed one by one, but a snapshot contains either all of them or none. A committed part
-// therefore does not prove that the other members can commit the whole batch; only a snapshot that contains it does.
+// The follower waits for the others to commit the batch, and then skips it by fetching a snapshot. If they cannot
+// commit without it, it accepts the batch after all. A large batch spans several entries, which commit one by one, so a
+// committed entry does not prove that the others can commit the whole batch. Only a snapshot with the batch does.
 
 internal import Raft
 
@@ -21,7 +22,7 @@ struct OversizedBatch {
         (self.entry, self.commit, since) = (entry, commit, now)
     }
 
-    /// Records `next` and returns true if it has the recorded entry's term and is at most one index after it.
+    /// Whether `next` belongs to this batch, having the same term and at most the following index; if so, records it.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
         if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }
@@ -29,12 +30,12 @@ struct OversizedBatch {
         return true
     }
 
-    /// Records that a snapshot from the leader did not contain the batch.
     mutating func noteUselessSnapshot() { uselessSnapshots += 1 }
 
     /// - Parameter electionTimeout: the election timeout, in milliseconds.
     mutating func decide(now: Tick, electionTimeout: UInt64) -> Decision {
-        // Require two snapshots without the batch, because the first may predate the latest commit index.
+        // The others need this member if they have not committed the entry, or if snapshots keep lacking the batch. One
+        // such snapshot proves nothing, because it may have been taken before the latest commit.
         let needsThisMember = commit < entry.index || uselessSnapshots >= 2
         if needsThisMember, now.since(since) >= 3 * electionTimeout { isAccepted = true }
         if isAccepted { return .accept }

@@ -33,15 +33,16 @@ struct PageMemory {
     /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
     var isFull: Bool {
         guard usage.overlayBytes >= bytesMax else { return false }
-        // Readers of old states may have finished, and otherwise only publishing would free their versions.
+        // Readers of old states may have finished. Free their versions now, as no publish will while writes wait.
         usage.collect()
         return usage.overlayBytes >= bytesMax
     }
 
     /// Whether a stalled reader pins so much memory that no batch may start.
     ///
-    /// This is a last resort: long reads release that memory after each step (`LoopReader.readResumable`), and a step
-    /// takes seconds only if a disk hangs or millions of keys are sorted. If it persists, another member must lead.
+    /// This is a last resort. Long reads release their versions after each step (`LoopReader.readResumable`), and a
+    /// step takes seconds only if a disk hangs or millions of keys are sorted. If it lasts, the leader transfers
+    /// leadership.
     var isBlockedByReader: Bool {
         if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }
@@ -63,11 +64,12 @@ struct PageMemory {
         let doublings = min(excess >> ReplicaLimits.overlayShift, ReplicaLimits.overlayDoublingsMax)
         guard waited < ReplicaLimits.overlayPauseMilliseconds << doublings else { return false }
         guard usage.servesOldReader else { return true }
-        // If a reader of an old state is pinning the pages, throttling writes further would not speed it up.
+        // A reader of an old state pins the versions, and longer pauses would not make it finish sooner. So use only
+        // the shortest pause, and only if checkpoints are behind too.
         return waited < ReplicaLimits.overlayPauseMilliseconds
             && usage.dirtyBytes > throttleBytes
     }
 
-    /// Whether a reader, such as a snapshot, pins an old state while a significant amount of page versions is held.
+    /// Whether a reader, such as a snapshot, pins an old state while versions take over a sixteenth of their limit.
     var servesCopy: Bool { usage.overlayBytes > bytesMax / 16 && usage.servesOldReader }
 }

@@ -9,7 +9,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Whether writes have to wait until page versions take less memory.
+    /// Whether writes have to wait until page versions (in-memory copies of changed pages) take less memory.
     func waitsForPageMemory() -> Bool {
         #if SIMULATION
             if ServerBug.versionsUnbounded.isPlanted { return false }
@@ -27,8 +27,8 @@ extension Replica {
 
     /// Accepts as many of a leader's entries as memory and disk space allow; the leader resends the rest.
     ///
-    /// A few bytes of an entry can change a whole page, so a long message is accepted in slices. The committed entries
-    /// of each slice are applied before the next one is considered.
+    /// A few bytes of an entry can change a whole page, so a small message can need much memory. It is therefore
+    /// accepted in slices, and the committed entries of each slice are applied before the next slice is considered.
     func receive(append message: Message) {
         guard case .append(var previous, let entries, let commit) = message.body else { return }
         let sliceBytes = settings.memory.batchBytes

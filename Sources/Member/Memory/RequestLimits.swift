@@ -1,4 +1,4 @@
-// RequestLimits.swift: bounds the cost of a request that its own size does not bound.
+// RequestLimits.swift: limits for requests that are small but can cost a lot, such as the deletion of a large range.
 // Belongs here: the limits, and their reduction for a retry. Never here: enforcing them (Executor).
 // Source: Compatibility.md, "Limits"; Memory.md, "Retries".
 
@@ -10,9 +10,7 @@ struct RequestLimits {
     var responseBytesMax: Int
     var processorMilliseconds = ProcessorAllowance.requestMilliseconds
 
-    /// The size of a row apart from its key.
-    ///
-    /// A deletion writes one row to the key index and one to the history.
+    /// The size of a row apart from its key; a deletion writes one row to the key index and one to the history.
     static let rowBytes = 24
 
     init(_ budget: MemoryBudget, changesMax: Int) {

@@ -1,6 +1,6 @@
 // MigratingMember.swift: how a member with etcd's data responds to members without data while it awaits a majority.
 // Belongs here: the two responses. Never here: interpreting them (BootstrapVerdict.swift, BootstrapParticipant.swift).
-// The responses look like those of a leaderless member, so that earlier releases also bootstrap no second cluster.
+// It responds as a running member without a leader would, which stops even older releases from bootstrapping a cluster.
 
 package import Etcd
 package import Storage

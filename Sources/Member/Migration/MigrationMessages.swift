@@ -1,5 +1,6 @@
 // MigrationMessages.swift: the requests and responses that members exchange during an in-place migration from etcd.
 // Belongs here: fields. Never here: handling the messages (MigrationVote.swift).
+// The members elect one of them, which converts its etcd data into the image: the database that all of them start from.
 
 internal import Etcd
 
@@ -9,10 +10,10 @@ package struct MigrationRequest: FieldMessage, Hashable {
         /// Asks whether the receiver would grant its vote; the response is not binding.
         case preVote = 0
         case vote = 1
-        /// Asks the receiver to fetch and hold the elected sender's image, which is nil while it is being built.
+        /// Asks the receiver to fetch and store the elected sender's image; `image` is nil while it is being built.
         ///
-        /// Earlier releases send 2 and reject this number. They must not hold an image built by this release: they
-        /// would start their log at index 1, while the other members continue etcd's log (`LogStart`).
+        /// Earlier releases use 2 for this kind and reject 4, which is intended. With an image built by this release,
+        /// they would start their log at index 1, while the other members continue etcd's indexes (`LogStart`).
         case hold = 4
         /// Announces the image on which the migrated cluster runs.
         case complete = 3
@@ -26,9 +27,9 @@ package struct MigrationRequest: FieldMessage, Hashable {
     /// The ballot in which the sender accepted its image; 0 if it holds none.
     var imageBallot: UInt64 = 0
     var image: MigrationImage?
-    /// The outline of the sender's etcd log.
+    /// A summary of the sender's etcd log: indexes, terms and sampled checksums.
     var outline = EtcdLogOutline()
-    /// The voters that belong to the image; set in `hold` requests.
+    /// The voters in the etcd log from which the image was built; set in `hold` requests.
     var voters: [String] = []
     /// The sender's URLs, needed because the receiver's log may end before the sender was added.
     package var peerURLs: [String] = []
@@ -68,7 +69,7 @@ package struct MigrationResponse: FieldMessage, Hashable {
         case disjoint = 3
         /// The responder has a newer log or image than the sender.
         case ahead = 4
-        /// The responder has made a conflicting promise, or is waiting for another candidate or for the image.
+        /// The responder has voted for another member or in a later ballot, or awaits another candidate or the image.
         case promised = 5
         /// The responder runs on an image that lacks entries which the sender knows to be committed.
         case ownPagesOutdated = 6

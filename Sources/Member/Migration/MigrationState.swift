@@ -47,7 +47,7 @@ struct MigrationSource: FieldMessage, Hashable {
 
     /// Whether `log` has a committed entry that the image lacks.
     ///
-    /// The elected member had every committed entry, so true means that etcd ran again, for example after a rollback.
+    /// The image's builder had every entry committed at that time, so true means that etcd ran again, as in a rollback.
     func lacksEntries(of log: EtcdLogOutline) -> Bool {
         #if SIMULATION
             if PeerBug.outdatedPagesAccepted.isPlanted { return false }
@@ -65,7 +65,7 @@ extension MigrationSource {
     init(_ log: EtcdLogOutline) { self.init(term: log.lastTerm, index: log.last) }
 }
 
-/// The fields that follow those of the outline in the file.
+/// Fields that are appended to the encoded outline in the file's `etcd` line, where earlier releases skip them.
 private struct OutlineSuffix: FieldMessage, Hashable {
     var source: MigrationSource?
 
@@ -78,9 +78,9 @@ private struct OutlineSuffix: FieldMessage, Hashable {
 
 /// The state that must survive a crash; persisted before any message that depends on it is sent.
 package struct MigrationState: Equatable, Sendable {
-    /// The outline of the local etcd log at the time of this member's promises.
+    /// The outline of the local etcd log at the time at which this member voted or accepted an image.
     package var outline = EtcdLogOutline()
-    /// The newest ballot that this member has joined; requests from older ballots are rejected.
+    /// The newest ballot (the election's term) that this member has joined; requests from older ballots are rejected.
     var ballot: UInt64 = 0
     /// The member that this one voted for in `ballot`; 0 for none.
     var vote: UInt64 = 0
@@ -95,10 +95,10 @@ package struct MigrationState: Equatable, Sendable {
     /// The source of the final image, or else of `image`; nil if an earlier release did not record it.
     var source: MigrationSource?
 
-    /// `source`, or else the end of the local log, all of whose committed entries the image contains.
+    /// `source` if it is known; otherwise the end of the local log, since the image has all of its committed entries.
     var knownSource: MigrationSource { source ?? MigrationSource(outline) }
 
-    /// Identifies the migration among several of the same etcd cluster; 0 until it is complete.
+    /// Distinguishes this migration from other migrations of the same etcd cluster; 0 until it is complete.
     var migration: UInt64 { UInt64(finalDigest.suffix(16), radix: 16) ?? 0 }
 
     /// Whether the sender has committed etcd entries, or a restored database, that the image lacks.

@@ -1,8 +1,9 @@
 // MigrationVote.swift: elects the etcd member whose data the cluster migrates, so that no acknowledged write is lost.
 // Belongs here: one member's state machine, without clock, disk or network. Never here: sending and receiving
 // (MigrationSession.swift), the image files (MigrationFiles.swift).
-// Source: Raft §5.2 to §5.4, with ballots as terms, a log that ends with etcd's last entry, and one more entry to
-// commit: the image, which is the database of the new store.
+// Source: Raft §5.2 to §5.4. This is a Raft election on etcd's logs, with terms called ballots. The winner converts its
+// etcd data into the image, the database of the new store, and commits it like one more entry by having a majority
+// store ("hold") it.
 //
 //   preCandidate --majority pre-votes---> candidate --majority-> elected --majority holds image--> complete
 //       ^  ^                                |                      |                           ^
@@ -11,16 +12,16 @@
 //       +-----------timeout----------- following --any member reports completion---------------+
 //
 // 1. A member votes once per ballot, and never for a candidate whose log is behind its own, so the winner has every
-//    entry that etcd committed. etcd members that still run cannot commit without a majority.
+//    entry that etcd committed. Once a majority has stopped etcd to vote, the rest cannot commit any more.
 // 2. An accepted image outranks any log, and images are ranked by ballot. A winner that holds an image keeps it.
 //    So once a majority has held an image, the cluster cannot start from a different one.
-// 3. An image carries the membership with which it was built. A member that holds an image needs the votes of those
-//    members rather than of those in its own log: majorities several membership changes apart need not overlap.
+// 3. An image carries the voters of the log that it was built from. A member that holds an image needs a majority
+//    of those, not of its own log's voters, because majorities several membership changes apart need not overlap.
 // 4. The caller persists `state` before it sends any message.
 // 5. The candidate's log, not the voter's, determines whose votes count (Raft, dissertation, 4.1). So a member also
 //    responds to a peer that was added while it was offline and is missing from its log (`isContinued`).
-// 6. Rule 2 holds only while etcd commits nothing more. After a rollback it does, so a member accepts no image that
-//    lacks an entry which it knows to be committed (`MigrationSource`).
+// 6. Rule 2 is safe only while etcd commits nothing more, but after a rollback etcd runs again. So a member accepts
+//    no image that lacks an entry which it knows to be committed (`MigrationSource`).
 
 package import Etcd
 internal import Raft
@@ -131,7 +132,8 @@ package struct MigrationVote: Sendable {
         guard !isComplete, response.clusterID == identity.clusterID else { return }
         ballotSeen = max(ballotSeen, response.ballot)
         guard response.finalDigest.isEmpty else {
-            // A peer that does not know its image's source may report even the log that it was built from as newer.
+            // A peer that does not know its image's source assumes the end of its own log, and so may wrongly call the
+            // image outdated. If this member holds the same image, it completes anyway.
             let isHeld =
                 response.rejection == .ownPagesOutdated
                 && response.finalDigest == state.image?.digest
@@ -192,9 +194,9 @@ package struct MigrationVote: Sendable {
 
     /// Whether a sender that is missing from this member's log may have been added after that log ends.
     ///
-    /// Responding to it is safe. The sender needs a majority of the voters in its own log, and if it lacks a membership
-    /// change, one of that majority has the change and refuses. An outsider is excluded because the sender must prove
-    /// that it has the entries that are committed here.
+    /// Responding to such a sender is safe, because it still needs a majority of the voters in its own log. If that log
+    /// lacks a membership change, one of that majority has the change and refuses its vote. An outsider cannot pass
+    /// this check, which demands checksums of entries that are committed here.
     package func isContinued(by request: MigrationRequest) -> Bool {
         request.clusterID == identity.clusterID && request.from != identity.memberID
             && state.outline.isContinued(by: request.outline)
