@@ -1,23 +1,23 @@
-// CountCache.swift: caches the number of keys that remain after a page of a paginated list.
+// CountCache.swift: caches the number of keys that remain after a page of a paginated Range request.
 // Belongs here: the cache. Never here: counting (Range/RangeCounter.swift).
-// Source: Rules.md R5: each page reports the count of all keys from its start, so paginating a large prefix is
-// quadratic in etcd. At a fixed revision, the next page's count is this page's count minus its keys, whatever the
-// filters.
+// Source: Rules.md R5: each page reports the number of keys from its start to the range's end. etcd counts them for
+// every page, so paginating a large prefix takes quadratic time. At a fixed revision, the next page's count is simply
+// this page's count minus the keys that this page covered. Filters do not affect the count.
 
 package import Etcd
 
 /// A range's key count as derived from an earlier page.
 package struct KnownCount: Equatable {
-    /// The number of keys in the range and in `gap`.
+    /// The number of keys in the requested range plus those in `gap`, which the caller must count and subtract.
     let count: Int64
-    /// The interval between the earlier page and the range's start; nil if it is known to contain no keys.
+    /// The interval between the end of the cached page and the requested range; nil if it is known to have no keys.
     var gap: KeyBounds?
 }
 
 /// The counts that paginating clients will need for their next pages; confined to an event loop.
 package struct CountCache {
     private static let entriesMax = 64
-    /// The maximum key bytes per entry, as no budget covers this memory; pages with longer keys are counted again.
+    /// The maximum key bytes per entry, as no budget covers this memory; a page with longer keys is not cached.
     private static let keyBytesMax = 4 << 10
 
     private struct Entry {
@@ -31,7 +31,6 @@ package struct CountCache {
 
     package init() {}
 
-    /// Remembers the number of keys that follow a page.
     package mutating func insert(
         revision: Int64, end: KeyBounds.End, _ continuation: RangeContinuation
     ) {
@@ -52,7 +51,7 @@ package struct CountCache {
 
     /// A range's count at a revision, derived from the nearest cached page that ends before it; nil if there is none.
     package func count(revision: Int64, bounds: KeyBounds) -> KnownCount? {
-        // Such a range is empty, and the gap would reach past its end.
+        // A range that ends at or before its start is empty, and its gap would extend beyond the cached range.
         if case .before(let end) = bounds.end, !(bounds.start < end) { return nil }
         var nearest: RangeContinuation?
         for entry in entries where entry.revision == revision && entry.end == bounds.end {

@@ -16,12 +16,14 @@ package final class PartsBudget {
     fileprivate var isFull: Bool { bytes >= bytesMax }
 }
 
-/// The parts of one response that are encoded before its total size is known.
+/// The leading parts of one response, which wait here until the response's total size is known.
+///
+/// gRPC sends a message's length first. Rows that do not fit here are read twice: to measure, then to encode them.
 final class EncodedParts {
     /// The limit per response (about 16,000 keys of 1 kB), so that one response cannot use the whole budget.
     private static let bytesMax = 16 << 20
 
-    /// If nil, only the first part is kept, and the remaining rows are read twice.
+    /// The limit shared with other responses; if nil, only the first part is kept here.
     private let budget: PartsBudget?
     private var parts = Deque<[UInt8]>()
     private(set) var heldBytes = 0
@@ -38,7 +40,7 @@ final class EncodedParts {
 
     var isEmpty: Bool { parts.isEmpty }
 
-    /// Whether the remaining rows must be measured now and encoded later.
+    /// Whether no more parts may be added, so that the remaining rows must be measured now and encoded later.
     var isFull: Bool { budget?.isFull != false || byteCount >= Self.bytesMax }
 
     func append(_ part: [UInt8]) {

@@ -1,11 +1,11 @@
-// ListedRows.swift: the rows of a list that is measured before it is sent, in the order of its response.
+// ListedRows.swift: the rows of a Range response (a list), collected to learn its size before it is encoded.
 // Belongs here: sorting, the limit, and bounding the memory for both. Never here: encoding (RangeOperation.swift).
 // Source: Rules.md R4, R9-R13.
 
 internal import Etcd
 internal import Storage
 
-/// Collects rows in key order, then yields their revisions, which identify them, in the requested order.
+/// Collects rows in key order, then yields them in the requested order, each identified by its revision.
 struct ListedRows {
     private struct Item {
         let revision: PackedRevision
@@ -23,7 +23,7 @@ struct ListedRows {
     private var items: [Item] = []
     private var values: [[UInt8]] = []
     private(set) var valueBytes = 0
-    /// The size at which the rows beyond the limit of a sorted list are dropped.
+    /// The memory use at which a sorted list is next pruned of the rows beyond the request's limit.
     private var pruneBytes = 256 << 10
 
     private var revisions: [PackedRevision] = []
@@ -40,7 +40,6 @@ struct ListedRows {
         rowsMax = request.limit > 0 ? Int(request.limit) : .max
     }
 
-    /// The memory that this value uses.
     var heldBytes: Int {
         (items.capacity * MemoryLayout<Item>.stride) + revisions.capacity
             * MemoryLayout<PackedRevision>.stride
@@ -121,7 +120,7 @@ struct ListedRows {
 
     var hasMore: Bool { position < revisions.count || unlisted != nil }
 
-    /// The next row's revision; nil if the list's revision was compacted, so that its keys cannot be scanned again.
+    /// Returns the next row's revision; nil if the remaining rows need another scan but `revision` has been compacted.
     mutating func next(
         on reader: KeyReader, at revision: Int64
     ) throws(StorageError) -> PackedRevision? {

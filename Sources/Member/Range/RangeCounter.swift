@@ -7,7 +7,6 @@ package import Etcd
 package import Storage
 
 extension RangeCursor {
-    /// Creates a cursor over the keys within `bounds`.
     package static func make(
         reader: KeyReader, bounds: KeyBounds, at revision: Int64?, values: ValueNeed
     ) throws(StorageError) -> RangeCursor {
@@ -26,7 +25,7 @@ extension KeyReader {
 }
 
 final class RangeCounter {
-    /// The rows counted per query: about 25 pages if the keys are short.
+    /// The rows counted per query: about 25 database pages if the keys are short.
     private static let rowsPerCall = 1_000
     /// The key bytes counted per query, which limits the pages read for long keys.
     private static let keyBytesPerCall = 4 << 20

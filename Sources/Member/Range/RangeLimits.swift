@@ -1,18 +1,18 @@
 // RangeLimits.swift: limits on the work and memory of range reads.
 // Belongs here: the bounds with their reasons. Never here: reading (RangeOperation.swift).
 
-/// Limits for range reads, chosen so that one step takes at most a few milliseconds.
+/// Limits for range reads, which run in steps of at most a few milliseconds so that other calls can run in between.
 package enum RangeLimits {
     /// A response up to this size is sent in one piece; a larger one is sent in parts.
     static let singleMessageBytesMax = 1 << 20
     /// The rows scanned per step when values are not read.
     static let rowsPerStep = 5_000
-    /// The work per step, in units of `KeyReader.work`: 5,000 rows with values or 1,500 old changes, about 3 ms.
+    /// The work per step, in `KeyReader.work` units: about 3 ms, or 5,000 rows with values, or 1,500 history lookups.
     package static let workPerStep = 100_000
     /// The pages that one step may load from the database file, plus those needed to finish the current row.
     ///
-    /// The event loop's other calls wait meanwhile: 6 ms on an SSD at 0.1 ms per page. A lower limit would slow down
-    /// long lists when the OS has cached the file, because each step is followed by a pause of 0.1 ms.
+    /// At 0.1 ms per page on an SSD, the event loop's other calls wait 6 ms. A lower limit would slow down long reads
+    /// when the OS has cached the file, because each step is followed by a pause of 0.1 ms.
     package static let pageLoadsPerStep = 64
     /// The number of keys in the first message of a stream, which must be sent promptly (R15).
     static let firstChunkItems = 10
@@ -26,9 +26,9 @@ package enum RangeLimits {
     package static let unsplitResponseBytesMax = 64 << 20
     /// The maximum read work of a transaction, in units of `KeyReader.work`.
     ///
-    /// Beyond it, no range may start, and a range that reads an old revision, sorts, filters or only compares may not
-    /// continue. A transaction runs uninterrupted; this much work takes half a second, and a million keys cost 15
-    /// million.
+    /// A transaction blocks other requests while it runs. This much work takes half a second; reading a million keys
+    /// costs 15 million units. Beyond the limit, the transaction is refused when it starts another range. A range in
+    /// progress is aborted only if it reads an old revision, sorts, filters, or belongs to a compare.
     static let txnWorkMax = 20_000_000
     /// The maximum message size: etcd's limit, and the most that typical clients accept.
     static let messageBytesMax = Int(Int32.max)

@@ -1,12 +1,12 @@
 // RangeOperation.swift: one Range request, in steps of bounded work.
 // Belongs here: order, limits, filters, counting, encoding. Never here: transactions, threads, sending.
-// Source: Rules.md R1-R14. A list is encoded directly from the rows. Beyond the first megabytes, rows are measured
-// first and then sent in parts, so that memory use does not grow with the length of the list.
+// Source: Rules.md R1-R14. A large response (a list) is sent in parts. gRPC needs its length first, so rows beyond the
+// first megabytes are read twice, to measure and then to send them. Memory use thus does not grow with the list.
 
 package import Etcd
 package import Storage
 
-/// Where a page ended, and how many keys follow it.
+/// Where one page of a paginated list ended, and how many keys follow it.
 package struct RangeContinuation: Sendable {
     let lastKey: [UInt8]
     let nextKey: [UInt8]
@@ -15,10 +15,12 @@ package struct RangeContinuation: Sendable {
 
 /// A Range request in progress on one reader, whose transaction stays open until `step` returns a final result.
 ///
-/// An unfiltered list in key order is encoded directly from the rows (`direct`). Other lists, and the rest of a direct
-/// list once the budget for encoded parts is full, first collect their rows' revisions (`collecting`), then sort them
-/// and apply the limit. The rows are then read by revision, in any transaction: history rows are immutable, and if
-/// compaction removes one, the response fails with the compaction error.
+/// An unfiltered list in key order is encoded as its rows are read (phase `direct`). Any other list first collects the
+/// revisions that identify its rows (phase `collecting`), then sorts them and applies the limit. A direct list also
+/// switches to collecting once the budget for encoded parts is full.
+///
+/// Collected rows are read again by revision to encode them. Any transaction can do that, because history rows never
+/// change. If compaction has removed a row meanwhile, the response fails with the compaction error.
 package final class RangeOperation {
     package enum Progress {
         case more
@@ -42,10 +44,10 @@ package final class RangeOperation {
     }
 
     package let request: RangeRequest
-    /// Nil once a response in parts is measured: any reader can read the parts, so this one must not be kept open.
+    /// The reader for `step`; released once a response in parts is measured, because any reader can read the parts.
     private var reader: KeyReader?
     private let header: ResponseHeader
-    // nil reads the newest state.
+    // The revision to read at; nil for the newest state.
     private let revision: Int64?
     private let splits: Bool
     private let streams: Bool
@@ -68,7 +70,6 @@ package final class RangeOperation {
     package private(set) var continuation: RangeContinuation?
     private var lastKey: [UInt8] = []
     private var nextKey: [UInt8] = []
-    /// The number of keys in the range, as derived from an earlier page.
     private let knownCount: KnownCount?
 
     /// - Parameters:
@@ -96,7 +97,7 @@ package final class RangeOperation {
         self.unsplitBytesMax = unsplitBytesMax
         encoded = EncodedParts(in: partsBudget)
         self.heldBytesMax = heldBytesMax
-        // An array grows by doubling, and several lists share the memory.
+        // A revision takes 8 bytes; the rest is margin, as arrays grow by doubling and lists share the memory.
         rows = ListedRows(request, revisionsMax: splits ? max(1, heldBytesMax / 64) : .max)
         self.knownCount = knownCount
         self.writer = writer
@@ -143,7 +144,6 @@ package final class RangeOperation {
         return knownCount.count
     }
 
-    /// Performs the next bounded step of work.
     package func step() throws(StorageError) -> Progress {
         switch phase {
         case .direct(let cursor): return try stepDirect(cursor)
@@ -183,8 +183,8 @@ package final class RangeOperation {
 
     /// Runs to completion, for callers that cannot yield, such as transactions.
     ///
-    /// - Parameter view: The enclosing transaction, which sends heartbeats between steps. It may abort a read of an old
-    ///   revision or the collection of rows, because both can scan far more rows than the bounded response contains.
+    /// - Parameter view: The enclosing transaction, which sends heartbeats between steps. Its work limit applies only
+    ///   when reading an old revision or collecting rows, which can scan far more rows than the response may hold.
     func run(in view: TxnView? = nil) throws(RequestFailure) -> [UInt8] {
         precondition(!splits, "a range that may be split was run in one go")
         while true {

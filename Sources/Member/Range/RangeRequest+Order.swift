@@ -11,7 +11,7 @@ extension RangeRequest {
             || maxCreateRevision != 0
     }
 
-    /// Whether the result is in ascending key order, which includes an unknown sort order with any target (R12).
+    /// Whether the result is in ascending key order; as in etcd, an unknown sort order means no sorting (R12).
     package var isInKeyOrder: Bool {
         !sortOrder.isKnown || sortTarget == .key && sortOrder != .descend
     }
@@ -19,7 +19,9 @@ extension RangeRequest {
     /// Whether the result is unfiltered and in key order, so that rows can be encoded as they are read.
     package var isPlain: Bool { isInKeyOrder && !hasFilters }
 
-    /// The number of rows to fetch before sorting; nil for all, as a filter or an explicit reordering requires (R10).
+    /// The number of rows to fetch before sorting; nil if all are needed, to filter or to sort them (R10).
+    ///
+    /// As in etcd, a request with a sort target but no sort order sorts only the first `limit + 1` keys.
     var fetchLimit: Int64? {
         guard limit > 0, !hasFilters, sortOrder == .none || isPlain else { return nil }
         return limit == .max ? nil : limit + 1

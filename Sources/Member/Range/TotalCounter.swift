@@ -1,19 +1,20 @@
 // TotalCounter.swift: computes a range's total key count after one page of it has been read.
 // Belongs here: choosing which keys to count. Never here: counting (RangeCounter.swift), caching (CountCache.swift).
-// Source: Rules.md R5. Invariant: if a client spreads its page requests over several members, each member counts each
-// key about once, rather than the whole remainder for every page.
+// Source: Rules.md R5. Each page reports the number of keys from its start to the range's end. If this event loop has
+// cached that count for an earlier page, only the keys since that page (the gap) are counted and subtracted. So even if
+// a client spreads its page requests over several members, each member counts each key about once.
 
 internal import Etcd
 internal import Storage
 
 final class TotalCounter {
-    /// The maximum gap to count, in pages that other event loops or members served since the cached page.
+    /// The largest gap to count, as a multiple of the current page's size.
     ///
-    /// Beyond it the remainder of the range is counted instead, because that may be shorter than the gap.
+    /// At a larger gap, the keys after the current page are counted instead, because there may be fewer of them.
     private static let pagesBetweenMax: Int64 = 32
 
     private enum Phase {
-        /// Counts the keys between the cached page and the range, to subtract them from `known`.
+        /// Counts the keys in the gap, to subtract them from the cached count `known`.
         case gap(RangeCounter, known: Int64)
         /// Counts the keys after the current page.
         case remainder(RangeCounter)

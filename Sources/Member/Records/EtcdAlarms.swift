@@ -40,8 +40,8 @@ package enum EtcdAlarms {
 
     /// Attributes an imported NOSPACE alarm to the quota, so that it clears once there is free space.
     ///
-    /// The store records the cause of only one member's alarm. One alarm has the same effect as several, so only the
-    /// first is kept.
+    /// etcd may have one such alarm per member, but this store records a cause for only one. A single alarm blocks
+    /// writes just as several do, so the first is kept and the others are cleared.
     package static func attributeToQuota(on connection: Connection) throws(StorageError) {
         let table = AlarmTable(connection: connection)
         let raised = try table.all().filter { $0.kind == AlarmType.noSpace.rawValue }

@@ -103,7 +103,7 @@ package struct EtcdAuth: Equatable {
         return row
     }
 
-    /// The entries of the three buckets, by their names.
+    /// The name and the entries of each of etcd's three auth buckets.
     var buckets: [(name: String, entries: [(key: [UInt8], value: [UInt8])])] {
         [
             (

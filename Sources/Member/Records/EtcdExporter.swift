@@ -9,8 +9,8 @@ package import Storage
 
 /// One export, from a connection on which every step sees the same state; confined to its thread.
 ///
-/// All tables are read twice, because the file's header contains its length. Memory use is independent of the store's
-/// size, except for users and roles, which every member keeps in memory anyway.
+/// The file's header contains its length, so the tables are read in two passes: one measures, the other writes. Memory
+/// use does not depend on the store's size, except for users and roles, which a member keeps in memory anyway.
 package final class EtcdExporter {
     /// The section of the file that the current pass is working on.
     private enum Part {
@@ -149,7 +149,7 @@ package final class EtcdExporter {
 
     private func endHistory(_ tree: BoltTreeWriter) throws(StorageError) {
         let current = try reader.currentRevision()
-        // Preserve the current revision with an empty record, as etcdutl does when it bumps a revision.
+        // etcd takes its revision from the last record, so add an empty one, as etcdutl does to bump a revision.
         if current > lastRevision { add(EtcdRevision(main: current), [], to: tree) }
         tree.finish()
         self.tree = nil
@@ -213,7 +213,7 @@ package final class EtcdExporter {
         guard let compacted = try compactor.compacted() else { return entries }
         let revision = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), revision))
-        // If this key is missing, etcd resumes the pending compaction at startup.
+        // During a compaction, omit this key, so that etcd finishes the compaction at startup.
         if try !compactor.isPending() {
             entries.append((Array("finishedCompactRev".utf8), revision))
         }

@@ -23,11 +23,11 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         case common
         /// The histories differ at or before this index, or stem from different restores.
         case diverged(at: UInt64)
-        /// The logs share no entry that could show whether they belong to the same cluster.
+        /// The logs share no entry, so it is unknown whether they belong to the same cluster.
         case disjoint
     }
 
-    /// An entry's checksum, needed because identically bootstrapped clusters can have the same indexes and terms.
+    /// An entry's checksum, which tells apart two identically bootstrapped clusters whose indexes and terms match.
     struct Sample: FieldMessage, Hashable {
         var index: UInt64 = 0
         var checksum: UInt64 = 0
@@ -44,11 +44,11 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     package private(set) var last: UInt64 = 0
     /// The member's commit index.
     package var committed: UInt64 = 0
-    /// In ascending index order, starting at the first known entry.
+    /// The start of each term, in ascending index order; the first span begins at the first known entry.
     private(set) var spans: [Span] = []
     /// Checksums of the newest entries and of some older ones, in ascending index order.
     private(set) var samples: [Sample] = []
-    /// The revision of a restored database that no leader has written to yet; otherwise 0.
+    /// The database's revision if it was restored from a backup and no leader has been elected since; otherwise 0.
     ///
     /// A restore writes the same first entries as the old cluster's bootstrap did, so by its log alone the restored
     /// member would look like a lagging member of the old cluster.
@@ -58,13 +58,13 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// The maximum number of terms kept; dropping the oldest makes the log appear to start later.
     private static let spansMax = 4096
-    /// The number of newest entries that are all sampled.
+    /// Each of this many newest entries keeps its checksum.
     private static let newestMax: UInt64 = 1024
-    /// This many initial entries are all sampled, so that even short logs tell apart clusters with the same ID.
+    /// Each of the first this many entries keeps its checksum, so that a long log can be compared with a short one.
     private static let firstMax: UInt64 = 64
-    /// Other entries are sampled if their index is a multiple of this.
+    /// Any other entry keeps its checksum only if its index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024
-    /// Keeps the samples and spans together well below the frame size limit.
+    /// Keeps an encoded outline well below the maximum size of a message between members.
     private static let samplesMax = 8192
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
@@ -78,7 +78,6 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     /// The index of the first known entry; 0 for an empty log.
     var first: UInt64 { spans.first?.index ?? 0 }
 
-    /// The term of the last entry; 0 for none.
     package var lastTerm: UInt64 { spans.last?.term ?? 0 }
 
     /// Appends an entry, first truncating any entries at or after its index.
@@ -116,7 +115,6 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         return spans.last { $0.index <= index }?.term
     }
 
-    /// Whether both logs end with the same index and term.
     package func hasSameEnd(_ other: EtcdLogOutline) -> Bool {
         (last, lastTerm) == (other.last, other.lastTerm)
     }
@@ -131,8 +129,8 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         guard start > 0, start <= end else { return .disjoint }
         var agreed = min(committed, other.committed, end)
         if agreed < start {
-            // No commonly committed entry: find the last entry with equal index and term, up to which the logs must
-            // match.
+            // The shared range has no entry that is committed in both logs. Compare at the last entry that has the same
+            // term in both instead: within one cluster, Raft guarantees that the logs match up to there.
             guard term(of: start) == other.term(of: start) else { return .disjoint }
             agreed = end
             while let (own, their) = spans(at: agreed, in: other), own.term != their.term {
@@ -148,7 +146,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// Whether `other` provably contains every entry that is committed in this log.
     ///
-    /// Terms can be guessed, but only a member that has an entry knows its checksum.
+    /// Matching terms are no proof, as an outsider could guess them, so the newest shared checksum must match too.
     package func isContinued(by other: EtcdLogOutline) -> Bool {
         guard restoredRevision == other.restoredRevision,
             let term = term(of: committed), term == other.term(of: committed),

@@ -95,7 +95,7 @@ package enum EtcdNumber {
 }
 
 extension BoltCursor {
-    /// Decodes the value under the cursor.
+    /// Decodes the value under the cursor; `what` names it in the error message.
     package func message<Message: WireDecodable>(_ what: String) throws(BoltError) -> Message {
         do throws(WireError) {
             return try Message(decoding: Array(value))

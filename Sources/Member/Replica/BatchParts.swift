@@ -1,7 +1,7 @@
 // BatchParts.swift: a batch that is too large for one log entry spans several, and takes effect only with the last.
 // Belongs here: which entries are applied, and when. Never here: splitting (PageStore+Write.swift).
-// Source: Replication.md, "Large batches". The parts are proposed together, so they are consecutive and of one term. If
-// their leader fails, a prefix of them may be committed; the next term's first entry then voids it on every member.
+// Source: Replication.md, "Large batches". A batch's parts are proposed together, so they are consecutive entries of
+// one term. If the leader fails, only the first few may commit. The next term's first entry then voids them everywhere.
 
 internal import Etcd
 package import Raft
@@ -12,7 +12,7 @@ struct BatchParts {
     /// The parts of a batch whose last entry has not arrived yet.
     private(set) var held: [Entry] = []
 
-    /// Returns the earlier parts to apply before `entry`, usually none; nil if the batch continues after `entry`.
+    /// Returns the buffered parts to apply before `entry`, usually none; nil if `entry` is buffered to await more.
     mutating func add(_ entry: Entry) -> [Entry]? {
         var isAbandoned = held.last.map { $0.id.term != entry.id.term } ?? false
         #if SIMULATION

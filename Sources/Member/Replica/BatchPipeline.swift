@@ -9,19 +9,18 @@
 internal import Raft
 internal import Storage
 
-/// A batch that waits for its commit.
+/// A group of requests that was executed as one SQLite transaction and proposed to Raft, and waits for its commit.
 struct ProposedBatch {
     /// A response that is sent when the batch commits.
     struct Response {
         let origin: RequestOrigin
         let content: Content
-        /// If true, the request must not be executed again.
+        /// Whether executing the request may have changed the store, so that it must not be executed again.
         var mayHaveChangedState = false
 
         enum Content {
             case outcome(RequestOutcome)
-            /// A successful keepalive of this lease; encoded when it is sent, because the client counts the TTL from
-            /// then.
+            /// A successful keepalive of this lease; its TTL restarts when the response is sent, as the client assumes.
             case renewed(Int64)
         }
 
@@ -45,7 +44,7 @@ struct ProposedBatch {
     /// The size of the batch's log entries.
     let byteCount: Int
     fileprivate(set) var responses: [Response]
-    /// Nil if no event loop was subscribed when the batch was executed, or if there were too many events.
+    /// The events for watches; nil if there were too many, or if no event loop was subscribed during execution.
     let events: [ChangeEvent]?
     let header: StateHeader
     let changesMembers: Bool
@@ -61,26 +60,29 @@ struct ProposedBatch {
     fileprivate(set) var responseBytes = 0
 }
 
-/// The batches whose outcome is not yet known. The pipeline outlives a leadership term, as its orphans do.
+/// The batches whose outcome is not yet known.
+///
+/// A batch is in flight while the member that proposed it still leads. If that member loses leadership, the batch
+/// becomes an orphan: the next leader may commit it or overwrite it.
 ///
 /// Invariants:
-/// - The batches in flight are of the current term and in log order. Orphans never return to flight.
-/// - A response leaves once, with its batch: oldest first at the commit, or as an orphan, or when the replica stops.
-/// - A kept request is forgotten when its response is sent or it is taken for a retry, so one attempt yields one retry.
-/// - No range that is handed out for publishing ends inside a split batch.
+/// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
+/// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or at shutdown.
+/// - A request in `begunCalls` is removed when it is responded to or retried, so an attempt is retried at most once.
+/// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
     private var batches: [ProposedBatch] = []
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
-    /// Local clients' requests that this member started as leader and has not responded to; never iterated.
+    /// Local clients' requests that were executed but not yet responded to, kept for a retry; never iterated.
     private(set) var begunCalls: [CallTicket: ReplicaRequest] = [:]
     /// The first committed entry of a batch whose last part is not committed yet.
     private var firstHeldPart: LogIndex?
-    /// The pages for which a batch was executed again since the last one that succeeded.
+    /// The corrupt cached pages that have caused a batch to be repeated since the last successful batch.
     private var repeatedPages: [UInt32] = []
     private(set) var lastBegun = Tick(milliseconds: 0)
-    /// How many milliseconds into its turn the open batch becomes overdue.
+    /// The time at which the batch being executed should stop taking requests, in milliseconds since the turn began.
     private(set) var deadline: UInt64 = 0
 
     var count: Int { batches.count }
@@ -108,7 +110,9 @@ struct BatchPipeline {
         return count < ReplicaLimits.batchesInFlightMax || nextWindow.map { $0 <= now } ?? false
     }
 
-    /// When a multi-voter cluster may start an extra batch even if none commits first; nil at the hard limit.
+    /// The time from which one more batch may exceed `batchesInFlightMax`; nil at the higher, absolute limit.
+    ///
+    /// On a high-latency link, this saves new requests from waiting a whole round trip for an earlier commit.
     var nextWindow: Tick? {
         guard count < ReplicaLimits.batchesInFlightHighLatencyMax else { return nil }
         return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
@@ -130,14 +134,13 @@ struct BatchPipeline {
         deadline = turnMilliseconds + ReplicaLimits.batchMillisecondsMax
     }
 
-    /// Returns whether a batch that met a corrupt cached page may run again; once per page, so that the turn finishes.
+    /// Returns whether a batch that read a corrupt cached page may run again; only once per page, to prevent a loop.
     mutating func allowRepeat(for page: UInt32) -> Bool {
         guard !repeatedPages.contains(page) else { return false }
         repeatedPages.append(page)
         return true
     }
 
-    /// Records that the open batch's transaction succeeded.
     mutating func noteExecuted() { if !repeatedPages.isEmpty { repeatedPages = [] } }
 
     // MARK: responses
@@ -165,7 +168,9 @@ struct BatchPipeline {
         return batches.removeFirst()
     }
 
-    /// The entries that can be published; the parts of a split batch stay in Raft's memory until its last commits.
+    /// Returns the committed entries that can be published, holding back a split batch until its last part commits.
+    ///
+    /// The held parts stay in Raft's memory, and a later call returns them.
     mutating func takeWholeBatches(
         _ committed: Range<LogIndex>, in node: RaftNode
     ) -> Range<LogIndex>? {
@@ -178,7 +183,7 @@ struct BatchPipeline {
 
     // MARK: after losing leadership
 
-    /// Keeps a local client's request for `takeForRetry`; other members retry their own requests.
+    /// Keeps a local client's request for `takeForRetry`; a forwarded request is retried by the member that sent it.
     mutating func keepForRetry(_ request: ReplicaRequest) {
         if case .call(let ticket) = request.origin { begunCalls[ticket] = request }
     }
@@ -201,7 +206,7 @@ struct BatchPipeline {
 
     /// Removes and returns, oldest first, the orphans whose outcome is final once `last` is committed.
     ///
-    /// That includes all orphans of earlier terms, because no entry of an earlier term can follow `last`.
+    /// An orphan of an earlier term than `last` is decided even at a higher index: it can never follow `last`.
     mutating func takeOrphans(decidedBy last: EntryID) -> [ProposedBatch] {
         let isDecided = { (batch: ProposedBatch) in
             batch.index <= last.index.rawValue || batch.term < last.term.rawValue

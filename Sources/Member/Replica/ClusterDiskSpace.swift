@@ -14,7 +14,7 @@ struct ClusterDiskSpace {
     private var fullMembers: [MemberID] = []
     /// Whether writes that grow the store are refused, because the local disk or too many peers' disks are full.
     private(set) var isFull = false
-    /// Whether voters that have space can commit entries without the others.
+    /// Whether the voters that have free space still form a quorum.
     private(set) var canCommit = true
 
     init(of own: MemberID, _ space: DiskSpaceMonitor) {
@@ -25,7 +25,6 @@ struct ClusterDiskSpace {
     /// Whether the log is waiting for space; it retries at the next `check`.
     var isLogFull: Bool { space.isLogFull }
 
-    /// Measures the local disk if a check is due.
     mutating func check(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
         try space.check(now: now, pages: pages, log: log)
     }
@@ -33,9 +32,10 @@ struct ClusterDiskSpace {
     /// The local free space that is announced to peers.
     var spareBytes: UInt64? { space.spareBytes }
 
-    /// Whether there is space for a batch; a batch that fits in one entry may use the log's reserve.
+    /// Whether the local disk and a quorum have space for a batch.
     ///
-    /// A larger batch that ran out of space halfway would block the smaller deletions that could free some.
+    /// A batch that fits in one log entry always passes, and may use the space that the log holds in reserve. A larger
+    /// one is checked: if it ran out of space halfway, it would block the deletions that could free space.
     ///
     /// - Parameter hasQuorum: whether a quorum has the given number of bytes free.
     func hasSpaceForBatch(
@@ -51,7 +51,6 @@ struct ClusterDiskSpace {
     /// Records that the log has run out of space since the last `check`.
     mutating func noteLogFull() { space.noteLogFull() }
 
-    /// Records the disk status that a peer reported.
     mutating func note(_ member: MemberID, isFull: Bool) {
         guard isFull != fullMembers.contains(member) else { return }
         if isFull {
@@ -65,7 +64,7 @@ struct ClusterDiskSpace {
         member == own ? space.isFull : fullMembers.contains(member)
     }
 
-    /// Whether this disk is nearly full, or that of any of these members is full.
+    /// Whether the local disk is nearly full, or any of `members` has reported a full disk.
     func isAnyNearlyFull(of members: [MemberRow]) -> Bool {
         space.isNearlyFull
             || fullMembers.contains { full in members.contains { $0.id == full.rawValue } }

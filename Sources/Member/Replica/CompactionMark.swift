@@ -2,7 +2,7 @@
 // Belongs here: keeping it monotonic. Never here: deleting history (Compactor), pacing (BackgroundWork.swift).
 // Source: Rules.md C1, C2.
 
-/// The compacted revision on the tip.
+/// The compacted revision on the tip, which includes compactions that are not yet committed.
 struct CompactionMark {
     /// -1 if the store was never compacted (C2).
     private(set) var revision: Int64

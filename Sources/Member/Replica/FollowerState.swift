@@ -13,10 +13,10 @@ struct FollowerState {
     /// A batch that exceeds this member's memory budget.
     var oversized: OversizedBatch?
 
-    /// Returns the capacity that an append needs, and treats it as refused until `noteAccepted`.
+    /// Returns the bytes that an append message needs, and counts it as refused until `noteAccepted` is called.
     ///
-    /// An empty append is a probe, and needs the capacity of the entries last refused. It gets no response until that
-    /// is available, because the leader would resend all those entries.
+    /// An append without entries is the leader's probe. It is charged the size of the entries last refused, and so gets
+    /// no response until they would fit. Otherwise the leader would resend them, only to be refused again.
     mutating func bytesNeeded(for entries: [Entry], commit: LogIndex) -> Int {
         let bytes = entries.isEmpty ? refusedBytes : Self.byteCount(of: entries)
         guard bytes > 0 else { return 0 }
@@ -38,7 +38,7 @@ struct FollowerState {
 
     mutating func noteAccepted() { refusedBytes = 0 }
 
-    /// Records that this member needs a snapshot, which counts as refused if the disk is too full to fetch it.
+    /// Records the leader's offer of a snapshot, which counts as refused if the disk is too full to fetch it.
     mutating func noteSnapshotOffer(reaching index: LogIndex, isDiskFull: Bool) {
         refusedBytes = isDiskFull ? max(1, refusedBytes) : 0
         committed = max(committed, index)

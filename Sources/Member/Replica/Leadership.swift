@@ -6,7 +6,7 @@ internal import Storage
 
 /// The leader's SQLite write connection, with its transaction statements and executor.
 ///
-/// Each leadership term gets a new one: a connection is never reused after pages have changed beneath it.
+/// Each term opens a new connection, because SQLite's cache is stale once other leaders' entries have changed pages.
 struct Tip {
     let connection: Connection
     let begin: Statement
@@ -27,11 +27,11 @@ struct Leadership {
     let since: Tick
     /// Nil if a corrupt page prevented opening the tip.
     var tip: Tip?
-    /// The number of requests at the front of the backlog to execute one per batch, as they were too large together.
+    /// How many of the next queued requests must each run in a batch of their own, because their joint batch failed.
     private(set) var isolatedCount = 0
     /// Membership changes that wait for the previous change to commit.
     private(set) var postponed: [ReplicaRequest] = []
-    /// Since when a reader has pinned so much memory that no batch can start; nil if none does.
+    /// When a reader of an old state began to block new batches by pinning too much memory; nil if none does.
     private(set) var blockedByReaderSince: Tick?
     var deferredReads = DeferredEntryReads()
     var fences = Fences()
@@ -40,10 +40,9 @@ struct Leadership {
         (self.termStart, self.since) = (termStart, since)
     }
 
-    /// Makes the next `count` requests execute one per batch.
     mutating func isolate(_ count: Int) { isolatedCount = max(isolatedCount, count) }
 
-    /// Records that `count` requests were taken from the front of the backlog.
+    /// Records that `count` requests were taken from the front of the request queue.
     mutating func noteTaken(_ count: Int) { isolatedCount -= min(isolatedCount, count) }
 
     /// Queues a membership change until the previous one commits; returns false if the queue is full.

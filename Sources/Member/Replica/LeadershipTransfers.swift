@@ -48,7 +48,7 @@ struct LeadershipTransfers {
 
     /// A tie-breaker among equally suitable targets; the lowest rank is preferred.
     ///
-    /// Previous targets rank last: they have lost leadership again, and may be no healthier than this member.
+    /// Previous targets rank last: leadership has since returned to this member, so they may be no healthier than it.
     func rank(of member: MemberID) -> Int { successors.firstIndex(of: member) ?? -1 }
 
     /// Records the target of a transfer that this member initiated.

@@ -1,7 +1,7 @@
 // LogRegression.swift: members whose log went backwards, as after the restore of a disk image.
-// Belongs here: how a leader finds one, and which votes that member withholds. Never here: sending the entries again,
-// which Raft does after every new connection (Progress.swift).
-// Why: an entry is committed because a majority has it. A member that lost it could elect a leader that lacks it too.
+// Belongs here: how a leader detects such a member, and which votes that member withholds. Never here: resending the
+// entries, which Raft does after every new connection (Progress.swift).
+// Why: a commit relies on a majority keeping the entry. A member that lost it could help elect a leader without it.
 
 internal import Raft
 
@@ -14,16 +14,16 @@ struct LostEntries: Equatable, Sendable {
 
 /// Tracks peers' acknowledgements on a leader, and any loss of entries that a leader reported to this member.
 struct LogRegression {
-    /// The newest acknowledged entry of each member, among those that this member created as a leader.
+    /// For each member, the newest entry that it acknowledged while this member led and created that entry.
     private var acknowledged: [(member: MemberID, entry: EntryID)] = []
-    /// The members that have yet to get lost entries back.
+    /// The losses that the affected members have not yet recovered from.
     private(set) var lost: [LostEntries] = []
-    /// The last committed entry that this member is known to have acknowledged, even if its log no longer has it.
+    /// The last entry that a leader reported as lost from this member's log; votes are cast as if the log had it.
     private var floor = EntryID.zero
 
     // MARK: the leader
 
-    /// Notes an acknowledgement; true if the member has its lost entries back with it.
+    /// Records an acknowledgement; returns true if it shows that the member has recovered all its lost entries.
     mutating func note(_ entry: EntryID, acknowledgedBy member: MemberID) -> Bool {
         if let position = acknowledged.firstIndex(where: { $0.member == member }) {
             if entry.isAtLeastAsUpToDate(as: acknowledged[position].entry) {
@@ -38,9 +38,9 @@ struct LogRegression {
         return true
     }
 
-    /// Compares the log of a member that connects with what it acknowledged; returns a loss that is new.
+    /// Compares a connecting member's last index with what it acknowledged earlier; returns a newly detected loss.
     ///
-    /// Only committed entries count: a later leader may have truncated any other.
+    /// Only committed entries count as lost, because a later leader may legitimately have truncated uncommitted ones.
     ///
     /// - Parameter committed: the last committed entry, which is of this leader's term.
     mutating func check(_ member: MemberID, endsAt last: LogIndex, committed: EntryID)
@@ -69,7 +69,7 @@ struct LogRegression {
 
     // MARK: the member that lost entries
 
-    /// Takes a leader's report of this member's loss; true if it is new, and the log still lacks the entries.
+    /// Records a leader's report that this member lost entries; true if the report is new and the log still lacks them.
     mutating func learn(lostThrough entry: EntryID, ownLast: EntryID) -> Bool {
         guard !floor.isAtLeastAsUpToDate(as: entry) else { return false }
         floor = entry
@@ -78,7 +78,7 @@ struct LogRegression {
 
     /// Whether Raft may process a message; this member must not help elect a candidate that lacks the lost entries.
     ///
-    /// The member would make the same decision if it still had the entries.
+    /// So it ignores vote requests from such candidates, and ignores votes for itself until it has the entries again.
     func allows(_ body: Message.Body, ownLast: EntryID) -> Bool {
         #if SIMULATION
             if PeerBug.lostEntriesVote.isPlanted { return true }

@@ -15,7 +15,7 @@ struct PendingSaves {
         /// The log's last index after this save.
         let last: LogIndex
         fileprivate(set) var requestedAt: Tick
-        /// When this leader first saw that the other members had persisted these entries on a quorum without it.
+        /// When this leader first saw that a quorum of other members had persisted these entries.
         fileprivate var persistedByOthersAt: Tick?
 
         init(
@@ -34,7 +34,7 @@ struct PendingSaves {
     var isEmpty: Bool { saves.isEmpty }
     var holdsMessages: Bool { !held.isEmpty }
     var byteCount: Int { saves.reduce(0) { $0 + $1.byteCount } }
-    /// Whether unsaved entries have reached their limit, which can happen because a quorum commits without this disk.
+    /// Whether unsaved entries have reached their limit; they can pile up while a quorum commits without this disk.
     var isFull: Bool { byteCount >= bytesMax }
     var oldestRequestedAt: Tick? { saves.first?.requestedAt }
     var newestRequestedAt: Tick? { saves.last?.requestedAt }
@@ -61,7 +61,7 @@ struct PendingSaves {
         return held.removeFirst().messages
     }
 
-    /// Moves the request time of a long turn's saves to its end, so that the turn does not count as disk latency.
+    /// Dates the saves requested in a long turn to the turn's end, so that the turn does not count as disk latency.
     mutating func compensateForStall(from began: Tick, to now: Tick) {
         for index in saves.indices where saves[index].requestedAt == began {
             saves[index].requestedAt = now

@@ -1,4 +1,4 @@
-// Publication.swift: the published revision, and which event loops subscribe to events.
+// Publication.swift: the published revision, and which event loops subscribe to watch events.
 // Belongs here: that state. Never here: publishing (Replica+Apply.swift), watches (WatchHub.swift).
 // Source: Architecture.md, "Invariants", 4: events are complete, and each is sent once.
 
@@ -23,6 +23,5 @@ struct Publication {
 
     func isWatched(by loop: Int) -> Bool { subscriptions[loop] }
 
-    /// Subscribes an event loop to events, or unsubscribes it.
     mutating func watch(by loop: Int, _ wants: Bool) { subscriptions[loop] = wants }
 }

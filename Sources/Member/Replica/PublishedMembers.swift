@@ -1,4 +1,4 @@
-// PublishedMembers.swift: the members in the published table, and what this member knows about the others.
+// PublishedMembers.swift: the member table as of the last published state, and what is known about each peer.
 // Belongs here: storing that. Never here: acting on it (Replica+Membership.swift), the set of voters (Raft).
 // Source: Rules.md K5, K6, K9.
 
@@ -15,7 +15,7 @@ struct PublishedMembers {
         var connections: Int
         /// When the first connection opened, or when one last broke.
         var since: Tick
-        /// The newest format that the peer accepts; nil until it reports that after a connection opens or breaks.
+        /// The newest storage format that the peer accepts; reset to nil whenever a connection opens or breaks.
         var format: StoreFormat?
     }
 
@@ -29,11 +29,11 @@ struct PublishedMembers {
     private(set) var declared = DeclaredMembers.anyNumber
     /// Whether the table has an outdated name or outdated URLs for this member.
     private var isOwnRowStale = false
-    /// Whether a request to publish this member's name and URLs is in flight.
+    /// Whether a request to write this member's name and URLs to the table ("publishing" its row) is in flight.
     private var isPublishing = false
     /// Whether `update` has already reported this member's removal.
     private var isRemoved = false
-    /// Tracked on followers too, because this member may become the leader.
+    /// The connected peers; followers track them too, because they may become the leader.
     private var contacts: [Contact] = []
     /// The peers that have already been reported as belonging to another cluster incarnation.
     private var otherIncarnationMembers: [MemberID] = []
@@ -101,7 +101,6 @@ struct PublishedMembers {
         if contacts[index].connections == 0 { contacts.remove(at: index) }
     }
 
-    /// Records the newest format that a member accepts.
     mutating func note(_ format: StoreFormat, of member: UInt64) {
         guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[index].format = format
@@ -125,7 +124,9 @@ struct PublishedMembers {
         return true
     }
 
-    /// The index that a learner must reach to be promoted: a recent commit index, as the newest is a moving target.
+    /// Returns the index that a learner must reach to be promoted.
+    ///
+    /// It is a commit index sampled a moment ago, because under load a learner always trails the newest one.
     ///
     /// - Parameter age: how long a sampled commit index stays in use, in milliseconds.
     mutating func promotionMark(commit: LogIndex, now: Tick, age: UInt64) -> LogIndex {

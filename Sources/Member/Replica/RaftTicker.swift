@@ -9,7 +9,7 @@ struct RaftTicker {
 
     /// - Parameters:
     ///   - milliseconds: the tick interval.
-    ///   - lateMilliseconds: a longer delay means that the process was paused.
+    ///   - lateMilliseconds: if a tick is overdue by more than this, the process is assumed to have been paused.
     init(milliseconds: UInt64, lateMilliseconds: UInt64) {
         (self.milliseconds, self.lateMilliseconds) = (milliseconds, lateMilliseconds)
     }
@@ -28,7 +28,7 @@ struct RaftTicker {
         return idle
     }
 
-    /// Drops the ticks missed during a process pause, so that queued messages are followed by one tick, not hundreds.
+    /// Drops the ticks missed during a process pause, so that Raft sees one tick instead of a burst of hundreds.
     mutating func dropMissedTicks(now: Tick) {
         if now.since(next) > lateMilliseconds { next = now }
     }

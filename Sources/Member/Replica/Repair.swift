@@ -61,7 +61,7 @@ struct Repair {
         members.isEmpty ? nil : members[attempts % members.count]
     }
 
-    /// Advances the round-robin; call this only if a repair actually started, or a member could always be skipped.
+    /// Advances the round-robin; call this only if a repair started, or the same member might be skipped every round.
     mutating func noteAttempt() { attempts += 1 }
 
     /// Records repaired pages; returns true if no corruption remains.

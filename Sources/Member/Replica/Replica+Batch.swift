@@ -1,6 +1,6 @@
 // Replica+Batch.swift: executes queued requests as one SQLite transaction, and proposes the result to Raft.
-// Belongs here: the batch window, the transaction, proposing. Never here: what a request does (Executor),
-// failed batches (Replica+Rollback.swift).
+// Belongs here: when a batch may start, the transaction, proposing. Never here: what a request does (Executor), failed
+// batches (Replica+Rollback.swift).
 // Source: Architecture.md, "The write path", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
 
 internal import Calls
@@ -15,7 +15,7 @@ extension Replica {
     /// Whether the limit on uncommitted batches allows another batch.
     var hasWindow: Bool { pipeline.hasWindow(isSoleVoter: status.readsLocally, now: now) }
 
-    /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
+    /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release the pages that it pins.
     var isThrottled: Bool {
         let isBlockedByReader = pageMemory.isBlockedByReader
         role.leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
@@ -29,10 +29,10 @@ extension Replica {
         return isBlockedByReader || waitsForPageMemory()
     }
 
-    /// Executes queued requests, as far as the window of uncommitted batches allows.
+    /// Executes queued requests in batches, until a limit on uncommitted batches or on memory is reached.
     func runBatches() throws(StorageError) {
         while hasWindow, pipeline.hasMemory(within: capacity.budget),
-            // A quorum may commit without this disk, so the log's queue needs its own limit.
+            // A quorum may commit without this disk, so unsaved log entries can pile up and need their own limit.
             !saves.isFull, !isThrottled,
             let tip
         {
@@ -44,10 +44,10 @@ extension Replica {
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
             }
-            // Under the quota alarm, no puts arrive to get a slow snapshot canceled, so a pause would prolong the
-            // alarm.
+            // Pause defragmentation while a snapshot pins old pages: it would soon fill `MemoryBudget.pinnedBytes`,
+            // which cancels the snapshot. Do not pause under the quota alarm, which defragmentation helps to clear.
+            // Puts are refused then, so nothing else would cancel a slow snapshot and end the pause.
             if !tip.executor.hasQuotaAlarm, pageMemory.servesCopy {
-                // A snapshot is canceled at `MemoryBudget.pinnedBytes`, which defragmentation would soon reach.
                 background.pauseDefragmentation(now: now)
             }
             let due =
@@ -67,8 +67,8 @@ extension Replica {
             }
             // Read `self.tip` again: discarding a batch replaces the executor.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
-            // After a long batch, even a discarded one, yield to the connections so that heartbeats are handled. The
-            // next commit, or a timer if nothing is in flight (`isWaiting`), triggers the next batch.
+            // After a long batch, even a discarded one, return so that heartbeats can be handled. The next commit
+            // starts the next batch; if no batch is in flight, a timer does (see `isWaiting`).
             if tip.executor.isBatchLong { return }
         }
     }
@@ -107,10 +107,9 @@ extension Replica {
         return batch
     }
 
-    /// Whether the next request must execute in its own batch.
     private var isIsolating: Bool { role.leadership?.isolatedCount ?? 0 > 0 }
 
-    /// Executes requests up to the batch's work limits, then the due background work; requeues the other requests.
+    /// Executes requests up to the batch's work limits, then the background work that is due; requeues the remainder.
     ///
     /// - Returns: the requests whose execution started.
     @discardableResult
@@ -146,7 +145,7 @@ extension Replica {
         pipeline.noteExecuted()
         let begun = chunk.dropLast(rest.count)
         if let encoded {
-            // Keep the requests before proposing, because this member may lose leadership in that step.
+            // Keep the requests for a retry first, because this member may lose leadership while proposing.
             begun.forEach(keepForRetry)
             let isTaken = try propose(encoded, responses, from: executor)
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
@@ -236,7 +235,7 @@ extension Replica {
         }
     }
 
-    /// The member ID for the response header (G4).
+    /// The member ID for the response header: that of the member to which the client sent the request (G4).
     func member(respondingTo origin: RequestOrigin) -> UInt64 {
         if case .member(let member, _) = origin { return member }
         return settings.identity.memberID
@@ -244,7 +243,8 @@ extension Replica {
 
     /// Proposes the batch's changes to Raft.
     ///
-    /// With other voters, a batch without changes is proposed too: its commit proves that this member still leads.
+    /// If there are other voters, even a batch without changes is proposed: its commit proves that this member still
+    /// leads, so that what the batch read was not stale.
     ///
     /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted entries.
     private func propose(

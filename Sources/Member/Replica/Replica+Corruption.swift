@@ -10,9 +10,9 @@
 //   detected --(no other member has the data)--> alarm CORRUPT
 //            (a committed entry cannot be applied)--> exits, because it would serve stale data
 //
-// The alarm CORRUPT blocks all writes in the cluster (Rules.md M4). One corrupt page on one member must not do that if
-// others have the data. In that case the alarm is local to this member: /readyz fails, a metric and the log report it,
-// and the member serves no corrupt data. The repair clears all of these.
+// The alarm CORRUPT blocks all writes in the cluster (Rules.md M4), so it is not raised if other members have the data.
+// Only this member is then affected: /readyz fails, a metric and the log report the corruption, and the member serves
+// no corrupt data. The repair clears all of these.
 //
 // Every entry carries the hash of the whole database after it, so that each member compares itself with the
 // leader at every entry it applies.
@@ -54,7 +54,7 @@ extension Replica {
     ///
     /// - Parameter remaining: further corrupt pages that were found and not repaired.
     package func pagesRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) {
-        // Collect read failures from before the repair now, so that they do not trigger another fetch.
+        // Collect earlier read failures first, or they would later mark the repaired pages as corrupt again.
         checkForCorruption()
         guard repair.markRepaired(pages, remaining: remaining) else { return }
         status.hasLocalCorruption = false
@@ -71,8 +71,8 @@ extension Replica {
 
     /// The peers to repair from: the leader first, then the others, in case the leader's copy is corrupt too.
     ///
-    /// A member that could not read the membership asks the leader and the initial members. Both are needed: there may
-    /// be no leader without this member's vote, and the leader may not be an initial member.
+    /// If corruption hides the membership, the leader and the initial members are asked. Neither is enough alone: there
+    /// may be no leader without this member's vote, and the leader may not be an initial member.
     private var repairSources: [UInt64] {
         let known = node.membership.members.map(\.rawValue)
         let others = (known.isEmpty ? settings.initialMembers.map(\.id) : known).filter {
@@ -86,9 +86,8 @@ extension Replica {
 
     /// Applies an entry; on corruption, returns false and stops applying entries until the repair.
     ///
-    /// - Throws: other storage errors, and corruption on a sole member. That member cannot lead without applying the
-    ///   committed entries, so it would raise no alarm, accept no writes, and serve reads that miss acknowledged
-    ///   writes.
+    /// - Throws: storage errors other than corruption. A single-node cluster throws on corruption too: it cannot lead
+    ///   without applying the entry, so it would raise no alarm, accept no writes, and serve stale reads.
     func applyUnlessCorrupt(_ entry: Entry) throws(StorageError) -> Bool {
         guard !repair.isStalled else { return false }
         do throws(StorageError) {
@@ -105,7 +104,7 @@ extension Replica {
 }
 
 extension StorageError {
-    /// A corruption error extended with advice for the case that no other member has a copy.
+    /// This corruption error with advice to restore a backup, for use when no other member has a copy.
     fileprivate var withRestoreAdvice: StorageError {
         let advice =
             ". Writes acknowledged since the last checkpoint need it, and no other member has a copy: restore a "

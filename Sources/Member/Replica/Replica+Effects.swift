@@ -7,7 +7,7 @@ internal import Raft
 internal import Storage
 
 extension ReplicaOutput {
-    /// The default for hosts whose turns take no time, so that sending at the end of the turn is soon enough.
+    /// By default, queues the messages as usual, which is soon enough where turns take no time, as in a simulation.
     func sendAtOnce(_ messages: [Message]) {
         for message in messages { send(message) }
     }
@@ -66,8 +66,8 @@ extension Replica {
 
     /// Reads older entries from disk for a lagging member.
     ///
-    /// Raft immediately repeats a request that returns nothing. So Raft is first notified if the log's start has
-    /// advanced, and a request for entries that are not yet on disk is deferred.
+    /// Raft repeats a request at once if it returns no entries, which could loop forever. So if the entries were
+    /// removed from the log, Raft is told that first. If they are not yet on disk, the request is deferred.
     private func load(_ request: EntriesRequest) throws(StorageError) {
         guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
@@ -91,11 +91,11 @@ extension Replica {
         role.leadership?.deferredReads.wait(request)
     }
 
-    /// Reads entries from the log on disk; nil if they are not saved yet, already released or unreadable.
+    /// Reads entries from the log on disk; nil if they are not saved yet, already removed or unreadable.
     ///
-    /// A corrupt entry, or one from a newer release, is not fatal. Entries up to the checkpoint are kept only for
-    /// lagging members, so the log drops them and the member gets a snapshot. The next checkpoint soon covers later
-    /// entries.
+    /// An unreadable entry (corrupt, or from a newer release) is not fatal. If a checkpoint covers it, only lagging
+    /// members need it, so the log drops all entries up to the checkpoint and the member gets a snapshot instead. A
+    /// later entry is handled the same way once the next checkpoint covers it.
     private func storedEntries(_ request: EntriesRequest) -> [Entry]? {
         do throws(StorageError) {
             guard
@@ -157,7 +157,7 @@ extension Replica {
 
     /// Keeps heartbeats going during a long turn, and ends its batch early.
     ///
-    /// Called from within the store's work, so it must not touch the state of the leadership.
+    /// The page store calls this in the middle of an operation, so it must not touch the `Leadership` state.
     func checkTurnDuration() {
         let duration = output.turnMilliseconds
         if duration.sinceSend >= ReplicaLimits.heartbeatGapMillisecondsMax { sendHeartbeats() }
@@ -178,7 +178,7 @@ extension Replica {
         return true
     }
 
-    /// Discards the tip; uncommitted batches become orphans until the next leader's log determines their outcome.
+    /// Discards the tip, and keeps uncommitted batches as orphans until the next leader commits or overwrites them.
     private func stepDown() {
         status.readsLocally = false
         #if SIMULATION
