@@ -8,7 +8,12 @@
 //                '-- not taken, or not ----'  \--outcome stays unknown--------> call fails
 //                    in the log
 //
-// A request with an unknown outcome is never resent, as it may have executed; lease queries are, being idempotent.
+// A request with an unknown outcome is never resent, as it may have executed. Lease queries are idempotent, so they are
+// resent. The leader's response is held until this member has applied the state that it reflects.
+//
+// A receipt is a record, replicated with a log entry, that the entry holds a given request. A fence is a barrier
+// request that makes the leader refuse the sender's earlier requests. A read round is a number that a follower echoes
+// to confirm the leader's leadership for reads; it can travel on forwarded requests instead of heartbeats.
 
 internal import Calls
 internal import Etcd
@@ -16,7 +21,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Forwards the backlog to the leader, if one is known.
+    /// Forwards the queued requests to the leader, if one is known.
     func forwardBacklog() {
         forwards.takeExpired(now: now).forEach(drop)
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
@@ -36,7 +41,7 @@ extension Replica {
         }
     }
 
-    /// Drops an expired request; sends a timeout error unless it is a local call, which its event loop has timed out.
+    /// Drops an expired request with a timeout error; a local call needs none, as its event loop has timed it out.
     func drop(_ request: ReplicaRequest) {
         if case .call = request.origin { return }
         fail(request.origin, .timeout)
@@ -60,7 +65,7 @@ extension Replica {
         forwards.connectionLost(to: member, now: now)
     }
 
-    /// After a leader change, resends unanswered lease queries to the new leader.
+    /// After a leader change, resends the outstanding lease queries to the new leader.
     ///
     /// The old leader may be paused or dead with its connections still open, and clients could lose leases by waiting.
     func redirectToNewLeader() {
@@ -75,7 +80,7 @@ extension Replica {
             to: leader.rawValue, until: now.advanced(milliseconds: formerLeaderMilliseconds))
     }
 
-    /// How long a response may still come after a leader change, and how long a fence may take.
+    /// How long to wait for a former leader's response, or for the response to a fence.
     var formerLeaderMilliseconds: UInt64 {
         ReplicaLimits.formerLeaderHeartbeats * settings.heartbeatMilliseconds
     }
@@ -130,7 +135,7 @@ extension Replica {
 
     private func requeueAfterRefusal(_ request: ReplicaRequest) {
         requeue(request)
-        // Back off only if the refusal is from the current term; a former leader's says nothing about the current one.
+        // Pause forwarding only if the current leader refused; a former leader's refusal says nothing about its load.
         guard request.sent.term == node.term.rawValue else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
     }
@@ -162,7 +167,7 @@ extension Replica {
             ? SenderState() : SenderState(term: node.term.rawValue, round: round.rawValue)
     }
 
-    /// Whether a forwarded request proves that this member is still the leader.
+    /// Whether a forwarded request proves that this member still leads, because its sender completes a quorum.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
         return node.isConfirmed(by: MemberID(member), sentIn: Term(request.sent.term))
@@ -173,14 +178,14 @@ extension Replica {
         deliver(.notTaken, to: origin)
     }
 
-    /// Rejects a request that was not executed or is idempotent; a forwarded request is returned for a retry.
+    /// Fails a request that is safe to retry; a forwarded request is instead returned to its sender for that retry.
     ///
     /// - Parameter reason: the error for requests that were not forwarded.
     func reject(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
         if case .member = origin { refuse(origin) } else { fail(origin, reason) }
     }
 
-    /// Accepts the requests that waited for a leader as if they had just arrived, now that this member leads.
+    /// Once this member leads, accepts the requests that waited for a leader as if they had just arrived.
     func acceptBacklog() {
         for request in backlog.takeAll() {
             if request.expires > now { accept(request) } else { drop(request) }

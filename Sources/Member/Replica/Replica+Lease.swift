@@ -27,7 +27,7 @@ extension Replica {
             return 0
         }
         let response = ProposedBatch.Response(to: request.origin, .message(message))
-        // The list of leases is this member's own view (L5), so it needs no quorum once everything is committed.
+        // As in etcd, the list of leases may be stale (L5), so skip the leadership check if everything is committed.
         if case .leaseLeases = request.body, pipeline.isEmpty, hasCommittedInTerm {
             post(response, dependingOn: pages.tipState.index)
         } else {
@@ -70,7 +70,7 @@ extension Replica {
             }
             guard writer.count <= bytesMax else { throw .refused(.responseTooLarge) }
         case .leaseLeases:
-            // Sorting a million leases takes long enough to trigger an election.
+            // Send heartbeats first: sorting a million leases takes long enough to trigger an election.
             if executor.leases.count >= ReplicaLimits.changesPerBatchMax {
                 executor.sendHeartbeats()
             }
@@ -102,18 +102,19 @@ extension Replica {
     func confirmRenewal(of id: Int64, to origin: RequestOrigin) {
         guard let executor = tip?.executor else { return retry(origin) }
         guard let lease = renew(id, for: origin) else { return }
-        // Once the lease's entry is committed, a sole voter's event loops can renew the lease without the replica.
+        // On a sole voter, share a committed lease with the event loops, so that they can renew it without the replica.
         if status.readsLocally, lease.entry <= status.applied { executor.leases.share(lease) }
         deliver(.message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
     }
 
-    /// Restarts a lease's TTL; returns nil if the lease has expired or the response must wait for a checkpoint.
+    /// Restarts a lease's TTL; returns nil if the lease has expired or its TTL must first be persisted.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
         guard let lease = tip?.executor.leases.renew(id, now: now) else {
             respondLeaseExpired(id, to: origin)
             return nil
         }
-        // The next leader would use the shorter checkpointed TTL, so persist the full TTL before responding (L11).
+        // A lease checkpoint has persisted a shorter remaining time, which the next leader would use. So persist the
+        // full TTL again before promising it to the client (L11).
         guard lease.checkpointed >= lease.timeToLive else {
             background.checkpointSoon(
                 id, respondingWith: ProposedBatch.Response(to: origin, renewing: id))
@@ -168,11 +169,11 @@ extension Replica {
         fail(origin, .corrupt)
     }
 
-    /// Sends responses once the tip's entries, on which they may depend, are committed.
+    /// Sends responses that were computed on the tip, once the entries that they may depend on are committed.
     ///
-    /// With other voters, a round of heartbeats must also confirm leadership: a client must not rely on a renewal that
-    /// the next leader knows nothing about (L12). The commit of an in-flight batch is no such proof, because its
-    /// acknowledgments may predate the request.
+    /// If there are other voters, a round of heartbeats must also confirm that this member still leads. Otherwise a
+    /// client could rely on a renewal that the next leader knows nothing about (L12). The commit of a batch that is
+    /// already in flight is no such proof, because followers may have acknowledged it before the request arrived.
     ///
     /// - Parameters:
     ///   - entry: the last entry that the responses depend on; nil for all entries in flight.

@@ -30,7 +30,6 @@ extension Replica {
         }
     }
 
-    /// Records that a member's Raft connection is established.
     package func connected(_ member: UInt64) {
         publishedMembers.connected(member, now: now)
     }
@@ -45,8 +44,8 @@ extension Replica {
 
     /// Returns whether a peer's data belongs to this cluster incarnation, or either incarnation is still unknown.
     ///
-    /// Members that lost their disks while the rest were down can bootstrap the cluster again. Raft would merge the two
-    /// clusters and discard the data of the cluster with the lower term.
+    /// Members that lost their disks while the rest were down can bootstrap the cluster again, with the same ID.
+    /// Without this check, Raft would merge the two clusters and discard the data of the one with the lower term.
     func isSameIncarnation(_ member: MemberID, _ incarnation: UInt64) -> Bool {
         if status.isSameIncarnation(incarnation) { return true }
         if publishedMembers.note(otherIncarnation: member) {
@@ -81,24 +80,25 @@ extension Replica {
         if isRemoved { output.report(.removed) }
     }
 
-    /// Persists the commit index, which otherwise waits for the next entry.
+    /// Persists the commit index now, instead of with the next log entry.
     ///
-    /// A member whose peer URL was updated is about to restart at that URL. It must find the URL in its own table even
-    /// after a kill, because peers that missed the update use that to distinguish it from a clone (`CloneCheck`).
+    /// A member whose peer URL was updated is about to restart at the new URL. Even after a kill, it must find that
+    /// update committed in its own table. Otherwise, peers that missed the update would refuse it as a clone, that is,
+    /// as a process that runs on a copy of the member's data (`CloneCheck`).
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
         do throws(StorageError) {
             _ = try log.append([], hardState: state)
         } catch .queueFull {
-            // The queue is full of entries, and the next one carries the commit index.
+            // Harmless: the log's write queue is full, and the next entry will carry the commit index.
         }
     }
 
     /// Whether a membership change can be proposed now.
     var mayChangeMembers: Bool {
         #if SIMULATION
-            // The same planted bug also disables Raft's own guard.
+            // The planted bug allows a change while another is uncommitted, and disables the same check in Raft.
             if RaftBug.planted == .changeUnderway { return hasCommittedInTerm }
         #endif
         return hasCommittedInTerm && node.commit >= node.membershipIndex
@@ -162,7 +162,7 @@ extension Replica {
         }
     }
 
-    /// Promotes a caught-up member that was added as a voter, or a learner if automatic promotion is on.
+    /// Promotes one caught-up learner: one that was added as a future voter, or any if automatic promotion is on.
     func promoteLearners() {
         guard mayChangeMembers else { return }
         let mark = publishedMembers.promotionMark(

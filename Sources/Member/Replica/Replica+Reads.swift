@@ -1,6 +1,6 @@
 // Replica+Reads.swift: requests read indexes from Raft and releases the waiting reads.
 // Belongs here: when to request. Never here: tracking waiters (ReadRequests.swift), executing reads (Services/API).
-// Source: Rules.md G7; thesis §6.4: a fresh context for each round and each retry.
+// Source: Rules.md G7; thesis §6.4. Each request for a read index, even a retry, has a new context to identify it.
 
 internal import Raft
 internal import Storage

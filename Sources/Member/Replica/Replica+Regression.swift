@@ -4,7 +4,7 @@
 internal import Raft
 
 extension Replica {
-    /// Checks the last log index that a member reported on connecting for lost entries.
+    /// Detects lost entries by comparing the last index that a connecting member reports with what it acknowledged.
     func peerReportedLog(_ member: UInt64, lastIndex: UInt64) {
         guard hasCommittedInTerm,
             let found = regression.check(
@@ -17,7 +17,7 @@ extension Replica {
                 member: member, acknowledged: found.through.index.rawValue, last: lastIndex))
     }
 
-    /// Records a message's evidence of lost entries; returns false if the message must not reach Raft.
+    /// Notes what a message reveals about lost entries; returns false for a vote message that Raft must not see.
     func checkRegression(_ message: Message, stamp: SenderStamp?) -> Bool {
         if let entry = stamp?.lostThrough, entry != .zero,
             regression.learn(lostThrough: entry, ownLast: node.last)

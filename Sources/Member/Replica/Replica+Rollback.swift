@@ -6,7 +6,7 @@ internal import Etcd
 internal import Storage
 
 extension Replica {
-    /// Fails each request of a discarded batch, and each other caller waiting for it, exactly once.
+    /// Fails the requests of a discarded batch and any other callers that wait for it, each exactly once.
     func failBatch(
         _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response],
         _ reason: RPCStatus
@@ -21,7 +21,7 @@ extension Replica {
     /// Rolls the tip back to the last proposal, and opens a new write connection on it.
     func resetTip() throws(StorageError) {
         sendHeartbeats()
-        // Otherwise an event loop could acknowledge a renewal that the new `LeaseClock` would miss.
+        // Stop event loops from renewing leases, or the new executor could miss a renewal that they acknowledge.
         tip?.executor.leases.unshareAll()
         tip?.executor.restoreEndedLeases()
         let memory = tip?.executor.carriedState
@@ -32,7 +32,8 @@ extension Replica {
 
     /// Discards a batch whose transaction failed, and resets the tip.
     ///
-    /// Its requests fail, unless they were too large only in combination, or shared the batch with background work.
+    /// Its requests fail, with three exceptions in which they are retried: they may fit if executed one per batch,
+    /// background work in the same batch may be at fault, or a cached page was corrupt.
     ///
     /// - Parameter begun: the number of requests whose execution started.
     func abandonBatch(
@@ -87,7 +88,9 @@ extension Replica {
         try resetTip()
     }
 
-    /// Fails the last request of a discarded batch if it ran out of processor time, because it would do so again alone.
+    /// Fails a discarded batch's last request if it ran out of processor time, and returns the requests to retry.
+    ///
+    /// That request would run out of time again, even in a batch of its own.
     private func withoutSlowRequest(
         _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response]
     ) -> ArraySlice<ReplicaRequest> {
@@ -109,7 +112,7 @@ extension Replica {
         role.leadership?.isolate(requests.count)
         background.putBack(due)
         try resetTip()
-        // Run the background work first: after the requests, it could land in an oversized batch every time.
+        // Run the background work now, in its own batch; sharing one with requests could make it fail every time.
         guard !due.isEmpty, let tip else { return }
         let due = background.takeDue(
             now: now, executor: tip.executor, bytesInUse: status.bytesInUse,

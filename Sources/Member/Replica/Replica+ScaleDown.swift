@@ -25,12 +25,11 @@ extension Replica {
         guard let leaving = next else { return }
         let voters = publishedMembers.rows.filter { $0.role == .voter }
         let staying = voters.filter { $0.id != leaving.id }
-        // Every reachable remaining voter must be caught up: after downtime it may still need the leaving member's
-        // entries.
+        // Wait until every connected voter that stays has caught up, as it may need entries from the leaving member.
         let isReady = staying.allSatisfy { row in
             row.id == own || view.contact(with: row.id) == .none || view.isCaughtUp(row.id)
         }
-        // Require a responsive quorum of the remaining voters, because a host may have failed a moment ago.
+        // The remaining voters must also have a responsive quorum: a failed host can still look connected for a while.
         let isResponsive = { (row: MemberRow) in
             row.id == own || self.node.isResponsive(MemberID(row.id))
         }

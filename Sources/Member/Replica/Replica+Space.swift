@@ -13,7 +13,7 @@ extension Replica {
             role.followerState?.bytesNeeded(for: entries, commit: commit)
             ?? FollowerState.byteCount(of: entries)
         guard bytes > 0 else { return true }
-        // Apply backpressure: a leader sends more entries at every heartbeat, however long this disk stalls.
+        // Refuse entries while the disk is behind, or they would pile up: the leader sends more at every heartbeat.
         guard !saves.isFull, !waitsForPageMemory(),
             log.space.canAccept(ReplicaLimits.preparedBytesMin + bytes)
         else { return false }
@@ -23,8 +23,8 @@ extension Replica {
 
     /// Handles a snapshot offer: the leader's log no longer has the entries that this member needs.
     ///
-    /// Fetching a snapshot counts as progress unless the disk is full. A member that is already stalled stays stalled
-    /// until the snapshot is installed.
+    /// Fetching a snapshot counts as progress unless the disk is full. But if `checkForStall` has already marked this
+    /// member as stalled, the mark stays until the snapshot is installed.
     func noteSnapshotOffer(reaching index: LogIndex) {
         guard !status.isStalled else { return }
         role.followerState?.noteSnapshotOffer(
@@ -33,10 +33,9 @@ extension Replica {
 
     /// Marks this member as stalled if it lacks committed entries and has applied none for three election timeouts.
     ///
-    /// The cause is lack of space or a corrupt database. A member that is merely slow, or is catching up, is not
-    /// stalled.
+    /// Only a lack of space or a corrupt database counts as a stall; being slow or catching up does not.
     func checkForStall() {
-        // Without a leader, refused entries are not resent, so this member could not notice that it has space again.
+        // Reset without a leader: nobody resends the refused entries, so a stall would outlast the lack of space.
         guard node.leader != nil else { return stallDetector.reset() }
         var isStalled = false
         if isLeading {

@@ -1,4 +1,4 @@
-// Replica+Tip.swift: opens a leader's writer, and creates the tables of a new cluster.
+// Replica+Tip.swift: opens a leader's write connection (the writer), and creates the tables of a new cluster.
 // Belongs here: what precedes the first batch. Never here: batches (Replica+Batch.swift).
 // Source: Docs.docc/Pages.md, "SQLite's traps", 11.
 
@@ -20,8 +20,8 @@ extension Replica {
             checkForCorruption()
             guard corruption != nil else { throw error }
             role.leadership?.tip = nil
-            // Without a tip, in-flight batches are published like another leader's entries; the log decides their
-            // outcome.
+            // Without a tip, treat the uncommitted batches as if leadership were lost. Their entries are then applied
+            // like another leader's, and the committed log determines their responses.
             pipeline.orphan()
             return false
         }
@@ -46,7 +46,7 @@ extension Replica {
         executor.leases.use(status.sharedLeases)
         role.leadership?.tip = Tip(connection: connection, executor: executor)
         status.alarmKinds = executor.alarmRegistry.kinds
-        // A disk that was full when this store was last open may have space now.
+        // A full disk raised the alarm earlier; check again, because there may be space now.
         if try executor.alarmRegistry.isRaisedByDisk() {
             background.diskChanged(isFull: diskSpace.isFull)
         }
@@ -74,8 +74,8 @@ extension Replica {
         return try MetaTable(connection: connection).value(.incarnation) != nil
     }
 
-    // The first leader of a new cluster, or of a new release, creates or upgrades the tables and picks the random
-    // incarnation. Followers receive both as page changes.
+    // Creates the tables of a new cluster, or upgrades those of an older release, and picks the random incarnation if
+    // there is none. Followers receive all this as ordinary page changes.
     private func bootstrap(_ connection: Connection) throws(StorageError) {
         var header = StateHeader(revision: 1, compactedRevision: -1)
         try connection.execute("BEGIN IMMEDIATE")

@@ -80,7 +80,7 @@ extension Replica {
         }
     }
 
-    /// Publishes this member's URLs and, on a leader, starts any due leadership transfer, promotion or removal.
+    /// Registers this member's URLs and, on a leader, starts any due leadership transfer, promotion or removal.
     func checkLeadership() throws(StorageError) {
         publishSelf()
         if transfers.isOverdue(now: now, timeout: 2 * settings.electionTimeoutMilliseconds) {
@@ -105,8 +105,8 @@ extension Replica {
 
     /// Returns whether the local disk is overdue in saving entries that a quorum of other members has already saved.
     ///
-    /// If the quorum needs this disk, or the other disks are as slow, a transfer would not help: the next leader and
-    /// its election would wait for the same disks.
+    /// It returns false if the quorum needs this disk, or if the other disks are just as slow. A leadership transfer
+    /// would not help then, because the election and the next leader would wait for the same disks.
     private func isDiskBehind() -> Bool {
         saves.areBehind(now: now, tolerance: settings.electionTimeoutMilliseconds) {
             node.isHeldByOthers(through: $0)

@@ -1,6 +1,7 @@
 // Replica+Wake.swift: when the replica must wake next, and which inputs may wait until then.
 // Belongs here: deadlines and request coalescing. Never here: the work itself (Replica.swift).
-// Source: Architecture.md, "The write path", 3 and 4: requests that come together leave together.
+// Source: Architecture.md, "The write path", 3 and 4. A coalesced request waits in the replica's inbox without waking
+// the replica, so that it is processed together with later requests.
 
 internal import Raft
 internal import Storage
@@ -9,7 +10,7 @@ internal import Synchronization
 extension Replica {
     /// Ends a turn; returns true if it took so long that peer messages must be read before the next turn.
     ///
-    /// - Parameter now: the time at the end of the turn; the rest of the turn used its start time.
+    /// - Parameter now: the current time; `self.now` still holds the time at which the turn began.
     package func endTurn(now: Tick) -> Bool {
         let began = self.now
         let length = now.since(began)
@@ -22,9 +23,9 @@ extension Replica {
         return true
     }
 
-    /// Empties the writer's SQLite cache periodically, and drops the receipts that an idle member still has.
+    /// Periodically empties the writer's SQLite cache, and drops the expired receipts of forwarded requests.
     ///
-    /// The cached pages are copies of the page store's, and a busy leader refills the cache in a few milliseconds.
+    /// This frees memory on an idle member. A busy leader refills the cache from the page store in a few milliseconds.
     private func releaseCacheIfDue(now: Tick) {
         guard now >= nextCacheRelease else { return }
         nextCacheRelease = now.advanced(milliseconds: ReplicaLimits.cacheReleaseMilliseconds)
@@ -51,8 +52,7 @@ extension Replica {
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
         if !status.readsLocally, !hasWindow { wake.add(pipeline.nextWindow) }
         if isSingleNode { wake.add(reads.nextRetry) }
-        // Overdue background work was blocked in the last turn. Retry after a tick, unless the blocking event wakes the
-        // replica sooner.
+        // Overdue background work must have been blocked in the last turn, so retry after a tick instead of spinning.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
         if !isSingleNode { wake.add(tick) }
         if diskSpace.isFull || diskSpace.isLogFull {
@@ -74,18 +74,18 @@ extension Replica {
     /// Whether any blocked work needs periodic retries.
     private var isWaiting: Bool {
         corruption != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
-            // A backlog behind in-flight batches needs no timer: their commit wakes the replica.
+            // Requests queued behind uncommitted batches need no timer, because the commit wakes the replica.
             || !backlog.isEmpty && (pipeline.isEmpty || isThrottled)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
     }
 
-    /// The kinds of new requests that could only queue behind earlier ones, and so need not wake the replica.
+    /// The kinds of new requests that need not wake the replica, because it could not start them yet anyway.
     ///
-    /// They accumulate into larger, cheaper batches until the awaited event, or at the latest the next tick.
+    /// They accumulate into larger, cheaper batches until a commit, a response or the next tick wakes the replica.
     package var coalescing: CoalescedRequests {
         if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
-            // A sole voter has no ticks, so a coalesced keepalive would wait for a slow disk and its lease could
-            // expire.
+            // A sole voter may have no ticks, so keepalives must still wake it. Otherwise they would wait for a slow
+            // disk, and their leases could expire.
             return status.readsLocally ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }
@@ -97,8 +97,8 @@ extension Replica {
 
     /// Whether a completed log save must wake the replica.
     ///
-    /// A leader's own save usually finishes before a quorum has the entries. It then commits nothing, and is processed
-    /// with the next follower response or heartbeat.
+    /// A leader's own save usually finishes before a quorum has the entries, and so commits nothing. It can then wait
+    /// until a follower's response or the next heartbeat wakes the replica.
     package var awaitsSaves: Bool {
         // A sole voter has no heartbeats that would wake it later.
         status.readsLocally || saves.holdsMessages || awaitsLoads || saves.isFull

@@ -7,14 +7,15 @@
 //   request --> backlog --(window)--> batch: SQLite transaction on the tip --> entry --> Raft --> log
 //   saved, commit --> pages published --> events to watches --> responses to callers
 //
-// Invariants: published <= committed <= tip; a response is sent only after its batch and all earlier batches are
-// committed; no transaction stays open between two inputs.
+// A batch is a group of requests executed as one transaction, and the window limits the uncommitted batches.
+// Invariants: published <= committed <= tip, as log indexes. A response is sent only after its batch and all earlier
+// batches are committed. No transaction stays open between two inputs.
 
 internal import Etcd
 package import Raft
 package import Storage
 
-/// The replica's interface to its host; posted messages reach each event loop in order.
+/// The replica's interface to its host, the server or the simulator; each event loop gets posted messages in order.
 package protocol ReplicaOutput: AnyObject {
     func post(_ message: LoopMessage, to loop: Int)
     /// Returns the bytes of events that were posted to a loop and are not yet consumed.
@@ -33,7 +34,7 @@ package protocol ReplicaOutput: AnyObject {
     func forward(_ requests: [ForwardedRequest], to member: UInt64)
     /// Responds to a request that another member forwarded.
     func respond(_ respond: ForwardedResponse, to member: UInt64)
-    /// Closes the connections to a member after flushing them, so that it notices even in an asymmetric partition.
+    /// Flushes and closes the connections to a member, so that it notices a link that works in only one direction.
     func disconnect(_ member: UInt64)
     /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
@@ -50,21 +51,23 @@ package protocol ReplicaOutput: AnyObject {
 }
 
 extension ReplicaOutput {
-    /// The default suits hosts whose loops consume messages immediately.
+    /// By default nothing waits, which is right for hosts whose event loops consume messages immediately.
     func responseBytesWaiting(on loop: Int) -> Int { 0 }
 
     func note(_ activity: ReplicaActivity) {}
 }
 
-/// Requests that need not wake the replica.
+/// The kinds of requests that may accumulate without waking the replica, to be processed together later.
 package enum CoalescedRequests {
     case nothing
-    /// Read index requests, until `readsBegun` reaches `until`; they will share the next read index.
+    /// Read index requests, until the count of reads since startup reaches `until`; they share one read index.
     case reads(until: Int)
     /// Requests that go through the log.
     case writes
     case everything
 
+    /// Returns whether the waiting requests may keep waiting without waking the replica.
+    ///
     /// - Parameters:
     ///   - isForReadsOnly: whether all waiting requests are read index requests.
     ///   - isForLogOnly: whether all waiting requests go through the log.
@@ -105,7 +108,7 @@ package final class Replica {
     #endif
     /// Requests that wait to be executed in a batch or forwarded to the leader.
     var backlog = RequestQueue()
-    /// Lists of leases, and of their keys, that this leader has yet to serve.
+    /// Queued requests to list all leases or a lease's keys, which can be slow and so are spread over turns.
     var leaseLists = RequestQueue()
     var pipeline = BatchPipeline()
     /// Unfinished log saves, and the messages that wait for them.
@@ -116,11 +119,9 @@ package final class Replica {
     var reads: ReadRequests
     var forwards: ForwardTable
     var publishedMembers: PublishedMembers
-    /// Tracks logs that have lost acknowledged entries.
     var regression = LogRegression()
-    /// While true, this member does not campaign and ignores all Raft messages.
+    /// Whether this initial member still waits for a quorum to confirm the bootstrap, and so takes no part in Raft.
     private var awaitsBootstrapQuorum: Bool
-    /// The known database corruption and the progress of its repair.
     var repair = Repair()
     var transfers = LeadershipTransfers()
     /// The replica's own reader of the committed state.
@@ -137,11 +138,10 @@ package final class Replica {
     let pageMemory: PageMemory
     /// The memory limits and free disk space of the other members.
     var capacity: ClusterCapacity
-    /// Whether writes have waited for page memory since the host last asked.
+    /// Whether writes have waited for a checkpoint to free memory since the last `takeCheckpointRequest`.
     var wantsCheckpoint = false
-    /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
+    /// Tracks whether the wall clock can be trusted to timestamp revisions; kept across terms to notice every jump.
     var revisionClock: RevisionClock
-    /// Warns when usage approaches the quota.
     var quotaMonitor = QuotaMonitor()
 
     package init(
@@ -173,7 +173,7 @@ package final class Replica {
         status.note(last: node.last)
         status.acceptedFormat = settings.executor.acceptedFormat
         status.learnersServe = settings.hasAutomaticMembership
-        // Also on followers: applying an entry may load thousands of pages, while the leader must hear from a quorum.
+        // Send heartbeats during slow work, on followers too: a leader that does not hear from a quorum steps down.
         pages.whileLoading = { [weak self] in self?.sendHeartbeats() }
         pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
     }
@@ -230,7 +230,7 @@ package final class Replica {
             }
         }
         guard checkRegression(message, stamp: stamp) else { return }
-        // Only appends carry entries, and the check copies the `RaftNode`, so skip it for other messages.
+        // Stop if an append conflicts with a committed entry. Skip other messages, as the check copies `RaftNode`.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
@@ -270,12 +270,12 @@ package final class Replica {
         self.now = now
         guard failure == nil else { return failBacklog() }
         #if SIMULATION
-            // Every few seconds, a turn happens to start on exactly this millisecond.
+            // This planted bug strikes every few seconds, whenever a turn happens to start on a full second.
             if ServerBug.stopsForNothing.isPlanted, now.milliseconds % 1000 == 0 {
                 return stop(.busy(what: "nothing"))
             }
         #endif
-        // Followers sample too, whenever they wake, because the next leader needs the samples for auto-compaction.
+        // Record the revision for auto-compaction. Followers do so too, because they may become the leader.
         background.sampleRevision(now: now, revision: publication.revision)
         guarded { () throws(StorageError) in
             try advanceTicks()
@@ -300,8 +300,8 @@ package final class Replica {
 
     /// Updates the time before any input is processed.
     ///
-    /// Only ticks without an effect are caught up here. A tick that would have an effect runs in `turn`, after the
-    /// waiting messages, because a heartbeat that has already arrived shows that the leader is alive.
+    /// Only overdue ticks that merely advance counters are processed here. A tick that could start an election runs in
+    /// `turn`, after the waiting messages, because one of them may be a heartbeat that shows the leader is alive.
     package func beginTurn(now: Tick) {
         self.now = max(self.now, now)
         guard ticks.areDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
@@ -367,6 +367,8 @@ package final class Replica {
         deliver(.failure(error.status), to: origin)
     }
 
+    /// Sends a response that has waited for its commit.
+    ///
     /// - Parameter index: the last entry that the response depends on, which is already published.
     func post(_ response: ProposedBatch.Response, dependingOn index: UInt64) {
         switch response.content {

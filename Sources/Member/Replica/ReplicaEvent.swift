@@ -9,7 +9,6 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// Another member leads; `leader` is 0 if no leader is known.
     case leaderChanged(term: UInt64, leader: UInt64)
     case membersChanged([MemberRow], removed: [UInt64])
-    /// The database is corrupt.
     case corrupt(StorageError)
     /// All corrupt pages are repaired; `restarts` says whether the process must restart anyway.
     case repaired(restarts: Bool)
@@ -22,7 +21,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// This member was removed from the cluster; the process has to stop.
     case removed
     case transferringLeadership(to: UInt64, reason: String)
-    /// The published state may be read.
+    /// The member has caught up after startup, and may serve clients.
     case readable
     /// A request or background work hit a storage error, and its whole batch was discarded.
     case requestFailed(StorageError)
@@ -40,7 +39,9 @@ package enum ReplicaEvent: Equatable, Sendable {
     case quotaNear(bytesInUse: Int64, quota: Int64)
     /// The quota is used up, or has free space again.
     case quotaReached(Bool)
-    /// The store's format changed, or was above the lowest at startup; `isAccepted` is whether local settings allow it.
+    /// The storage format has changed, or was already newer than the original one at startup.
+    ///
+    /// `isAccepted` is whether this member's settings allow that format.
     case format(StoreFormat, isAccepted: Bool)
 }
 
@@ -56,6 +57,6 @@ package enum ReplicaActivity: Sendable {
 }
 
 extension Replica {
-    /// Whether this member leads and has its tip.
+    /// Whether this member leads and has opened its tip, so that it can execute requests.
     package var isLeading: Bool { tip != nil }
 }

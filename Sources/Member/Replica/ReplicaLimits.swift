@@ -1,5 +1,7 @@
 // ReplicaLimits.swift: the limits of the replica and of its output to event loops.
 // Belongs here: constants and the arithmetic that justifies them. Never here: user settings (Settings).
+// A batch is a group of requests that the leader executes as one SQLite transaction. Its work is counted in key changes
+// of about 6 us each; other work is converted to that unit.
 
 internal import Storage
 
@@ -9,22 +11,22 @@ package enum ReplicaLimits {
 
     /// Requests per batch: at about 6 us each, a batch blocks the loop for at most 3 ms.
     static let requestsPerBatchMax = 512
-    /// Request bytes in one batch: one entry stays below a few MiB, whatever its requests hold.
+    /// Request bytes per batch, which keeps the batch's log entry below a few MiB.
     static let bytesPerBatchMax = 4 << 20
     /// Key changes after which a batch takes no further request, and a turn starts no further batch.
     ///
-    /// At about 6 us each, they block the loop for 60 ms. Reads count as equivalent changes (`BatchWork`). Background
-    /// work in a batch, including a step of compaction, has a separate budget of the same size.
+    /// That many block the loop for 60 ms. Reads count too, converted to changes (`BatchWork`). Background work in a
+    /// batch, including a step of compaction, has a separate budget of the same size.
     package static let changesPerBatchMax = 10_000
-    /// Work (about 6 ms) between heartbeats within a batch; far below the failover timeout even on an overloaded host.
+    /// Key changes between heartbeats within a batch: about 6 ms, far below the failover timeout even under overload.
     static let changesPerHeartbeat = 1000
     /// The time within a turn after which heartbeats are sent, however little work was counted.
     static let heartbeatGapMillisecondsMax: UInt64 = 20
     /// The time after which a batch takes no further request, and background work ends its step.
     static let batchMillisecondsMax: UInt64 = 150
-    /// The time per turn after which no further list of leases or of their keys begins.
+    /// The time per turn after which no further request to list leases, or a lease's keys, is started.
     static let leaseListMillisecondsMax: UInt64 = 20
-    /// Steps of `KeyReader.work`, and response bytes, that take as long as one key change.
+    /// The units of `KeyReader.work`, and the response bytes, that each count as one key change.
     static let readStepsPerChange = 128
     static let responseBytesPerChange = 1024
     /// The cost, in key changes, of reading an uncached page from the database file: about 1 ms, as after a reboot.
@@ -33,12 +35,13 @@ package enum ReplicaLimits {
     static let changesPerPageLoad = 100
     /// The cost, in key changes, of reading a page that the operating system has cached: about 10 us.
     ///
-    /// A batch may then read 1,000 pages, about two per request; otherwise each sync would cover at most 100 puts to
-    /// scattered keys. If the pages turn out to be uncached, one batch takes a second and the next reads only 100.
+    /// A batch may then read 1,000 pages, about two per request. At the uncached cost, a batch, and thus a disk sync,
+    /// would cover at most 100 puts to scattered keys. If the pages turn out not to be cached, one batch takes a
+    /// second, and the next is limited to 100 pages again.
     static let changesPerQuickPageLoad = 10
     /// The file is assumed to be cached after a turn that averaged at least this many page loads per millisecond.
     static let quickPageLoadsPerMillisecond: UInt64 = 10
-    /// Turns with fewer page loads are not sampled, because turns are measured in whole milliseconds.
+    /// A turn with fewer page loads is too short to show whether the file is cached, as turns are timed in whole ms.
     static let sampledPageLoadsMin = 50
     /// A deletion counts as one extra change for every this many bytes of its key.
     ///
@@ -49,15 +52,18 @@ package enum ReplicaLimits {
         Storage.LogLimits.payloadBytesMax(segmentBytes: Storage.LogLimits.segmentBytes) - 1 << 20
     /// Batches that may wait for their commit in a cluster with several voters.
     ///
-    /// The limit is low so that batches grow under load, which lowers the cost per request. Its 1,024 requests per
-    /// round trip of 10 ms allow about 100,000 requests per second.
+    /// The limit is low so that batches grow under load, which lowers the cost per request. Two full batches are 1,024
+    /// requests per round trip; at 10 ms, that allows about 100,000 requests per second.
     static let batchesInFlightMax = 2
-    /// The limit when the quorum is distant: an extra batch may begin `extraBatchDelayMilliseconds` after the last, so
-    /// that new requests need not wait for a whole round trip before their own.
+    /// The higher limit on uncommitted batches, for clusters with a long round trip.
+    ///
+    /// A batch beyond `batchesInFlightMax` may begin `extraBatchDelayMilliseconds` after the previous one, so that new
+    /// requests need not wait a whole round trip before they are even proposed.
     static let batchesInFlightHighLatencyMax = 16
     static let extraBatchDelayMilliseconds: UInt64 = 20
-    /// The limit for a sole voter: one batch is being synced, one is next, and later requests accumulate, because a
-    /// batch's fixed cost exceeds that of its requests.
+    /// The limit on uncommitted batches for a sole voter: one is being synced, and one is next.
+    ///
+    /// Later requests accumulate into one batch, because a batch's fixed cost exceeds that of its requests.
     static let batchesInFlightSoleVoterMax = 2
 
     /// Uncommitted entry bytes above which a leader starts no batch, and unsaved bytes above which a follower accepts
@@ -70,8 +76,9 @@ package enum ReplicaLimits {
 
     /// Bytes of changed pages awaiting a checkpoint, above which batches are throttled.
     ///
-    /// One batch of 4 MiB per pause is less than a disk can write, unless every change touches a different page. The
-    /// pause therefore doubles with each further 64 MiB, up to 1.6 s. Batches stop only at `MemoryBudget.versionBytes`.
+    /// A throttled leader pauses between batches. One batch of 4 MiB per pause is normally less than a disk can write,
+    /// but not if every change touches a different page. So the pause doubles with each further 64 MiB, up to 1.6 s.
+    /// Batches stop entirely only at `MemoryBudget.versionBytes`.
     static let overlayBytesMax = 160 << 20
     static let overlayPauseMilliseconds: UInt64 = 100
     static let overlayShift = 26
@@ -79,7 +86,7 @@ package enum ReplicaLimits {
 
     /// Log space that is reserved for one batch and the writes that follow from it, in case the disk fills up.
     static let preparedBytesMin = 8 << 20
-    /// The part of that reserve that must remain after a batch, for its frame and for votes.
+    /// The part of `preparedBytesMin` that must remain after a batch, for the log's framing and for votes.
     static let preparedBytesBehindBatch = 1 << 20
 
     /// Requests that may wait for execution; the excess is refused as "too many requests" (G14).
@@ -94,17 +101,17 @@ package enum ReplicaLimits {
     /// Otherwise one pipelining client could fill the queue and get all other clients refused.
     static let lightLoadRequestsReserve = 4_000
     static let lightLoadBytesReserve = 16 << 20
-    /// A connection with this much waiting, an eighth of the light-load reserve, may not use that reserve.
+    /// A connection is lightly loaded while it has less than this waiting, which is an eighth of that reserve.
     static let lightLoadRequestsMax = 500
     static let lightLoadBytesMax = 2 << 20
-    /// Requests of one connection that may wait before its further ones count as a burst.
+    /// With this many requests waiting, a connection's further ones count as a burst, which others may overtake.
     static let burstRequestsMin = 8
     /// The burst threshold for keepalives, and the part of `highPriorityRequestsReserve` that their bursts may use.
     static let burstKeepAlivesMin = 64
     static let keepAliveBurstsReserve = 3_000
     /// The memory that a request uses besides its encoded bytes.
     static let requestOverheadBytes = 256
-    /// Alarms above which clients can raise no more; every status response lists them all.
+    /// The number of alarms at which clients can raise no more, because every status response lists them all.
     static let alarmsMax = 256
     /// Membership changes that may wait for the previous change to commit.
     package static let postponedRequestsMax = 64
@@ -113,27 +120,31 @@ package enum ReplicaLimits {
     package static let messageBytesMax = 64 << 20
     /// Forwarded requests that may await the current leader's response; further requests stay in the backlog.
     static let forwardedRequestsMax = 8192
-    /// The limit including requests to former leaders, which may be stalled and never respond.
+    /// The limit on forwarded requests, including those to former leaders, which may be stalled and never respond.
     static let forwardedToAllMax = 2 * forwardedRequestsMax
-    /// Bytes of all forwarded requests and held responses.
+    /// Bytes of all forwarded requests, plus the responses that wait for this member to apply their entries.
     static let forwardedBytesMax = 64 << 20
     /// Bytes that may await the current leader's response; small, because keepalives queue behind them on a slow link.
     static let forwardedUnacknowledgedBytesMax = 4 << 20
-    /// Extra forwarding slots for high-priority and light requests.
+    /// Extra forwarded requests allowed for high-priority ones, and for small ones that are not part of a burst.
     static let forwardedHighPriorityReserve = 1024
-    /// Read index rounds in flight; later reads share the next round.
+    /// Read index requests in flight; reads that arrive meanwhile share the next request.
     static let readRoundsMax = 1
-    /// Frames of forwarded requests that have no response yet; later requests share the next frame.
+    /// Frames (network messages) of forwarded requests that await a response; later requests share the next frame.
     static let forwardedFramesMax = 2
     /// The time after which a frame without a response no longer delays the next frame.
     static let forwardedFrameTimeoutMilliseconds: UInt64 = 25
     /// Heartbeat intervals to wait for a former leader's response, unless the log will show the request's outcome.
     static let formerLeaderHeartbeats: UInt64 = 3
-    /// Bytes of responses in the receipts of one entry: two values of the maximum default size.
+    /// Response bytes in one entry's receipts: enough for two values of the default maximum size.
+    ///
+    /// A receipt is sent with an entry, and tells a follower that the entry holds a request that it forwarded.
     static let receiptBytesPerEntryMax = 3 << 20
-    /// Bytes of entries and receipts in one message, whose frame may have 20 MiB.
+    /// Bytes of entries and receipts in one message: 19.5 MiB, to stay below the frame limit of 20 MiB.
     static let appendBytesWithReceiptsMax = 39 << 19
-    /// How long a leader's reads wait to be confirmed by peers' read index requests, if one came as recently as this.
+    /// How long a leader waits for followers' requests to confirm its leadership for reads, instead of heartbeats.
+    ///
+    /// It waits only if the last such request also arrived within this time.
     static let peerRequestWaitMilliseconds: UInt64 = 4
     /// After such a wait times out, the leader confirms its reads with heartbeats for this long.
     static let peerRequestBackoffMilliseconds: UInt64 = 100
@@ -143,7 +154,7 @@ package enum ReplicaLimits {
     static let readRetryMilliseconds: UInt64 = 500
     static let readRetryMillisecondsMax: UInt64 = 4_000
 
-    /// Groups of fewer requests never wait for more (`Coalescer`).
+    /// A group of requests waits for more to join it only if at least this many clients are active (`Coalescer`).
     static let coalescingMin = 8
     /// The maximum time that a group waits for more requests; the average wait is half of it.
     static let coalescingMilliseconds: UInt64 = 3
@@ -157,7 +168,7 @@ package enum ReplicaLimits {
     static let leaseCheckMilliseconds: UInt64 = 500
     /// How often a leader empties SQLite's cache.
     static let cacheReleaseMilliseconds: UInt64 = 5000
-    /// A turn of this length counts as a stall in which no peer or client was heard (`Replica.endTurn`).
+    /// A turn at least this long counts as a stall, during which no peer or client could be heard (`Replica.endTurn`).
     static let longTurnMilliseconds: UInt64 = 100
     /// The pause after a failed batch that included background work, which may have caused the failure.
     ///
@@ -165,12 +176,12 @@ package enum ReplicaLimits {
     static let failedWorkPauseMilliseconds: UInt64 = 200
     /// A failed step of compaction is halved, down to this size, which fits into any entry.
     static let revisionsPerReducedStepMin = 100
-    /// Changes per revision when a lease expires and its batch has to fit into one entry.
+    /// The changes that a lease expiry may make per revision, if its batch cannot be split over several log entries.
     ///
-    /// Other leases in the batch may already have made nearly `changesPerBatchMax` changes. An entry of 16 MiB holds
-    /// 50,000 deletions at their maximum of 300 bytes each, plus a step of compaction.
+    /// With nearly `changesPerBatchMax` changes from other leases in the batch, that makes 50,000 deletions. An entry
+    /// of 16 MiB holds that many at their maximum of 300 bytes each, plus a step of compaction.
     static let changesPerExpiryMax = 40_000
-    /// Leases with a longer TTL, in seconds, have their remaining time checkpointed (L11).
+    /// Leases with a longer TTL, in seconds, have their remaining time persisted periodically (lease checkpoints, L11).
     static let leaseCheckpointTTLMin: Int64 = 300
     /// The interval between lease checkpoints (L11).
     static let leaseCheckpointMilliseconds: UInt64 = 300_000
@@ -178,9 +189,10 @@ package enum ReplicaLimits {
 
     /// Free pages of the database that are always left for reuse.
     static let freePagesKept: Int64 = 1024
-    /// A quarter of the file may stay free, unless the file is near the quota or the disk is full; otherwise a store
-    /// that alternately shrinks and grows would move pages needlessly.
+    /// Up to a quarter of the file may stay free, so that a store that shrinks and regrows moves no pages needlessly.
+    ///
+    /// This does not apply if the file is near the quota or the disk is full.
     static let freePagesKeptDivisor: Int64 = 4
-    /// Divides the pause after a step of compaction that ended early because it had to load too many pages.
+    /// The pause after a step of compaction is divided by this if the step ended early for loading too many pages.
     static let shortStepPauseDivisor: UInt64 = 10
 }

@@ -21,7 +21,7 @@ package enum ReplicaNotification: Sendable {
     case disconnected(UInt64)
     /// A member has opened its Raft connection and reported its last log index.
     case peerReportedLog(UInt64, lastIndex: UInt64)
-    /// The forwarding connection to a member was established, broke, or refused the requests with these sequences.
+    /// The forwarding connection to a member was established, broke, or could not send the requests with these numbers.
     case forwardReady(UInt64, checksTerm: Bool)
     case forwardLost(UInt64)
     case forwardRefused([UInt64])

@@ -26,7 +26,7 @@ enum ReplicaRole {
             guard case .follower(let followerState) = self else { return nil }
             return followerState
         }
-        // The state is small, so copying is cheaper than moving. Optional chaining on a leader writes back nil.
+        // Unlike `leadership`, this is small enough to copy. Ignore nil, which `followerState?.x` sets on a leader.
         set { if let newValue { self = .follower(newValue) } }
     }
 }

@@ -9,14 +9,15 @@ package struct ReplicaSettings: Sendable {
     package var executor: ExecutorSettings
     package var electionTimeoutMilliseconds: UInt64
     package var heartbeatMilliseconds: UInt64
-    /// Whether a leader is replaced, or steps down, after 2.5 heartbeat intervals without contact with a quorum, rather
-    /// than after the election timeout.
+    /// Whether lost contact is detected after 2.5 heartbeat intervals, instead of after the election timeout.
+    ///
+    /// It applies both to followers that replace their leader and to a leader that steps down for lack of a quorum.
     package var fastFailover = true
     /// Overrides the fast failover threshold; 0 for the default.
     package var failoverTimeoutMilliseconds: UInt64 = 0
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Reads the clocks that timestamp revisions and affect no decision; nil records no times.
+    /// Reads the clocks used to timestamp revisions, on which no decision depends; if nil, no times are recorded.
     package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
@@ -24,13 +25,13 @@ package struct ReplicaSettings: Sendable {
     var leaseCheckpointTTLMin: Int64
     var leaseCheckpointMilliseconds: UInt64
     package var loopCount: Int
-    /// Bytes of page versions in memory at which no batch is begun and no entry is accepted.
+    /// Bytes of changed pages in memory, counting all versions, at which no batch starts and no entry is accepted.
     var overlayBytesMax: Int
     /// The memory budget of caches and buffers; set by `keep(to:)`.
     package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
-    /// Bytes at which a batch is split, if below half of the log's maximum payload; only the simulator lowers it.
+    /// A further limit on the entries into which a large batch is split; only the simulator sets it.
     var partBytesMax = Int.max
     /// How long requests that wait for a leader are kept (G8).
     package var requestTimeoutMilliseconds: UInt64
@@ -38,10 +39,9 @@ package struct ReplicaSettings: Sendable {
     package var seed: UInt64
     /// The incarnation for a cluster that this member bootstraps (`MetaTable.Name.incarnation`).
     ///
-    /// It must not be derivable from any other value, because members use it to prove that they have the cluster's
-    /// data.
+    /// It must be unguessable, because members present it as proof that they have the cluster's data.
     package var incarnation: UInt64
-    /// This member's row, as published at startup (K9).
+    /// This member's row for the member table, which it registers with the cluster at startup (K9).
     package var member: MemberRow
     /// Whether this is an initial member without data, which must not vote until its peers confirm the bootstrap.
     package var isUnconfirmedInitialMember: Bool
@@ -86,7 +86,7 @@ package struct ReplicaSettings: Sendable {
         self.initialMembers = initialMembers
     }
     #if SIMULATION
-        /// Acts as the first release did when it leads (`Schema.actAsFirstRelease`).
+        /// Whether this member, as leader, behaves like Martlet's first release (`Schema.actAsFirstRelease`).
         var isFirstRelease = false
     #endif
 
@@ -97,7 +97,7 @@ package struct ReplicaSettings: Sendable {
     /// The default lower bound of the fast failover threshold, however short the heartbeat interval is.
     static let suspicionMillisecondsMin = 250
 
-    /// A turn that starts later than this counts as a pause of the process, and the missed ticks are dropped.
+    /// If a tick is overdue by more than this, the process is assumed to have paused, and the missed ticks are dropped.
     var lateMilliseconds: UInt64 {
         fastFailover ? 2 * tickMilliseconds : electionTimeoutMilliseconds / 2
     }

@@ -18,7 +18,7 @@ package final class SharedStatus: Sendable {
     private let atomicURLUnconfirmed = Atomic<Bool>(false)
     private let atomicHasLostEntries = Atomic<Bool>(false)
     private let lostEntries = Mutex<[LostEntries]>([])
-    /// Shared because the host attaches receipts to messages as it encodes them.
+    /// Records of which forwarded requests each entry holds; shared because other threads attach them to messages.
     let receipts = Mutex(ReceiptTable())
     private let atomicLastTerm = Atomic<UInt64>(0)
     private let atomicLastIndex = Atomic<UInt64>(0)
@@ -60,7 +60,7 @@ package final class SharedStatus: Sendable {
     package var leader: UInt64 {
         get { atomicLeader.load(ordering: .acquiring) }
         set {
-            // Count first, so that a reader that later sees no leader also sees that there was one.
+            // Count before storing, so that a thread that later sees no leader also sees that there was one.
             if newValue != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
             atomicLeader.store(newValue, ordering: .releasing)
         }
@@ -93,22 +93,22 @@ package final class SharedStatus: Sendable {
         set { atomicMigration.store(newValue, ordering: .relaxed) }
     }
 
-    /// This member's value of `PeerHistory.hasNoInboundPeer`.
+    /// Whether no member has connected to this process yet (`PeerHistory.hasNoInboundPeer`).
     var isUnreached: Bool {
         get { atomicUnreached.load(ordering: .relaxed) }
         set { atomicUnreached.store(newValue, ordering: .relaxed) }
     }
 
-    /// This member's value of `PeerHistory.isURLUnconfirmed`.
+    /// Whether `isUnreached` holds and the member table lists none of this member's advertised peer URLs.
     package var isURLUnconfirmed: Bool {
         get { atomicURLUnconfirmed.load(ordering: .relaxed) }
         set { atomicURLUnconfirmed.store(newValue, ordering: .relaxed) }
     }
 
-    /// A recent last entry of the log.
+    /// The ID of the log's last entry, possibly slightly out of date.
     ///
-    /// Term and index are not read atomically together. A mismatch costs at most one refusal, which this member
-    /// retries.
+    /// Term and index are read separately, so they may belong to different entries. At worst, a connection between two
+    /// members is then refused once and retried.
     package var last: EntryID {
         EntryID(
             term: Term(atomicLastTerm.load(ordering: .relaxed)),
@@ -157,8 +157,7 @@ package final class SharedStatus: Sendable {
         set { atomicLearner.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether learners serve clients like followers; with automatic membership a member may stay a learner
-    /// permanently.
+    /// Whether learners serve clients like followers, as with automatic membership, where one may never be promoted.
     ///
     /// A learner opens its client ports once it has caught up, and the leader's quorum confirms its reads and writes.
     package var learnersServe: Bool {
@@ -244,7 +243,7 @@ package final class SharedStatus: Sendable {
         set { atomicAcceptedFormat.store(newValue.version, ordering: .relaxed) }
     }
 
-    /// The stamp of one message, with the receipts of its entries and the entries that its receiver has lost.
+    /// The sender metadata for one message, plus the receipts of its entries and any entries that its receiver lost.
     package func stamp(for message: Message) -> SenderStamp {
         var stamp = stamp
         switch message.body {
@@ -267,8 +266,9 @@ package final class SharedStatus: Sendable {
         atomicHasLostEntries.store(!lost.isEmpty, ordering: .relaxed)
     }
 
-    /// The number of linearizable reads, and leader responses from memory, that have waited for a read index since
-    /// startup (for `Coalescer`).
+    /// The number of reads since startup that have waited for a read index (for `Coalescer`).
+    ///
+    /// It includes responses that the leader serves from memory, such as lease renewals.
     package var readsBegun: Int { atomicReadsBegun.load(ordering: .relaxed) }
 
     package func countRead() { atomicReadsBegun.wrappingAdd(1, ordering: .relaxed) }
@@ -286,7 +286,7 @@ package final class SharedStatus: Sendable {
         atomicPublishWaiters.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
     }
 
-    /// Returns and clears the loops that wait for the next publish; loops that share a bit are all included.
+    /// Returns and clears the loops that wait for the next publish; beyond 64 loops, it may include some that do not.
     func takePublishWaiters(_ loops: Range<Int>) -> [Int] {
         guard atomicPublishWaiters.load(ordering: .sequentiallyConsistent) != 0 else { return [] }
         let waiters = atomicPublishWaiters.exchange(0, ordering: .sequentiallyConsistent)
