@@ -6,7 +6,7 @@
 //   auth_user_role(user, role)                may name the role "root", which needs no row in auth_role
 //   auth_role(name)
 //   auth_permission(role, key, range_end, kind)   range_end: empty for one key, "\0" for no end; kind as in authpb
-//   auth_token(digest, user, idx)             a login: SHA-256 of its secret, and the entry that wrote it
+//   auth_token(digest, user, idx)             digest: SHA-256 of the secret; idx: the log entry that stored the token
 //   meta: auth_enabled (1, or absent), auth_revision (absent: 1)
 //
 // Names are blobs, so that they compare bytewise as in etcd and may contain NUL.
@@ -77,7 +77,7 @@ public struct AuthTokenRow: Hashable, Sendable {
     public var digest: [UInt8]
     /// The user's name.
     public var user: [UInt8]
-    /// The index of the log entry that stored the token; with the secret, it forms the token.
+    /// The index of the log entry that stored the token; the token that a client sends is the secret plus this index.
     public var index: UInt64
 
     /// Creates a token row.
@@ -148,7 +148,8 @@ public struct AuthTable {
 
     /// Enables or disables authentication.
     ///
-    /// While it is enabled, a release without auth support refuses the store instead of serving it unprotected.
+    /// Enabling it also changes the stored format number. An older release without auth support then refuses to open
+    /// the store, instead of serving the data unprotected.
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)

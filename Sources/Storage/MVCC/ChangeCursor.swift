@@ -1,5 +1,5 @@
 // ChangeCursor.swift: a cursor over the history of changes, for watch catch-up and hashing.
-// Belongs here: iterating over `log`. Never here: filtering the changes.
+// Belongs here: iterating over the table `log`, which has one row per change. Never here: filtering the changes.
 // Source: Rules.md W4, W10 (order), M6 (hash order).
 
 /// Iterates over changes in revision order; returned bytes are valid until the next `next()` or `suspend()`.
@@ -19,7 +19,7 @@ public final class ChangeCursor {
         self.init(try reader.changes(from: revision), of: reader)
     }
 
-    /// - Parameter statement: has the columns of `KeyReader.changes`, and the start revision as its parameter.
+    /// - Parameter statement: a query with the columns of `KeyReader.changes`; parameter 1 is the start revision.
     init(_ statement: Statement, of reader: KeyReader) {
         (self.statement, self.reader) = (statement, reader)
     }
@@ -35,9 +35,9 @@ public final class ChangeCursor {
         statement.reset()
     }
 
-    /// Resets the statement but remembers the position, to which `resume` and `next` return.
+    /// Resets the SQLite statement but remembers the position, so that `resume` or `next` can continue from it.
     ///
-    /// The cursor must be resumed within the same transaction, because it needs the same state.
+    /// Resume within the same transaction, because the cursor must find the same row again.
     public func suspend() {
         guard !isDone, suspendedAt == nil, statement.hasRow else { return }
         suspendedAt = revision
@@ -70,7 +70,7 @@ public final class ChangeCursor {
     /// The key's metadata after the change.
     public var record: KeyRecord { KeyRecord(at: revision, statement, from: 3) }
 
-    /// The new value, which each call decodes; empty for a deletion.
+    /// The value that the change wrote, decoded again on every call; empty for a deletion.
     public func value() throws(StorageError) -> UnsafeRawBufferPointer {
         try reader.value(statement, 6, ofChangeCursor: true)
     }

@@ -7,7 +7,7 @@
 public final class ChangeSizes {
     private let cursor: ChangeCursor
 
-    /// Starts at the oldest change, with its own statement, so that a `ChangeCursor` can be open at the same time.
+    /// Starts at the oldest change; it prepares its own statement, so `reader` can also have a `ChangeCursor` open.
     public init(reader: KeyReader) {
         let statement = reader.connection.statement(
             """

@@ -1,14 +1,17 @@
 // CompactionHash.swift: the checksum over the changes in a compacted range, kept for HashKV.
 // Belongs here: which changes are hashed, and the row in `meta`. Never here: etcd's encoding of a change (Member),
 // removing changes (Compactor.swift).
-// Source: Rules.md M6. Compaction must not change HashKV at the compacted revision. etcd hashes everything that a
-// compaction reads and keeps the result in memory; Martlet stores it, so it is the same on all members.
+// Source: Rules.md M6. HashKV at the compacted revision must return the same hash as before the compaction, although
+// the hashed rows are then gone. etcd therefore hashes everything that a compaction reads, and keeps the result in
+// memory. Martlet stores the result in the database, so that it is the same on all members.
 
 /// A checksum over all changes after `previousRevision`, up to and including `revision`.
 ///
-/// Older changes that HashKV covers remain in the store until the next compaction. Compaction steps hash changes before
-/// they remove them. If an older release ran a step without hashing, `next` is behind the compaction cursor and the
-/// checksum is invalid.
+/// HashKV also covers changes up to `previousRevision`. They are not part of this checksum, because HashKV can still
+/// read them from the store until the next compaction.
+///
+/// A compaction runs in steps, and each step hashes changes before they are removed. An older release runs steps
+/// without hashing. `next` then falls behind the compaction's stored position, which marks the checksum as invalid.
 public struct CompactionHash: Equatable, Sendable {
     /// The previously compacted revision; -1 if there was none.
     public let previousRevision: Int64
@@ -16,7 +19,7 @@ public struct CompactionHash: Equatable, Sendable {
     public let revision: Int64
     /// The checksum so far.
     public private(set) var checksum = RunningChecksum()
-    /// The first packed revision that has not been processed.
+    /// The position (`PackedRevision.rawValue`) of the first change that has not been processed.
     fileprivate var next: Int64
 
     private static let byteCount = 40
@@ -55,7 +58,7 @@ public struct CompactionHash: Equatable, Sendable {
     /// Whether the change at `position` has not been processed yet.
     func lacks(_ position: PackedRevision) -> Bool { position.rawValue >= next }
 
-    /// Processes the next change; `add` appends its bytes to the checksum if it is after `previousRevision`.
+    /// Processes the next change: if it is after `previousRevision`, calls `add` to append its bytes to the checksum.
     mutating func include(_ position: PackedRevision, _ add: (inout RunningChecksum) -> Void) {
         if position.main > previousRevision { add(&checksum) }
         next = position.rawValue + 1

@@ -4,11 +4,14 @@
 
 /// Removes compacted history inside the writer's open transaction; confined to the replica loop.
 ///
-/// The compacted revision takes effect at once, as a number in `meta`. Rows are deleted later, one window of changes at
-/// a time. The first steps scan the window, add its changes to the hash that HashKV reports at the compacted revision,
-/// and list the obsolete rows: each change's predecessor, and tombstones before the compacted revision (C3). Further
-/// steps delete these rows in ascending order, so that each page is read and written once, however scattered the
-/// updates were. The stored cursor advances per window; a new leader or a restart repeats the unfinished window.
+/// A compaction takes effect at once, when its revision is stored in the table `meta`. The rows are deleted later, one
+/// window (a run of consecutive changes) at a time, in two phases of several steps each:
+/// - Scan: add each change to the hash that HashKV reports at the compacted revision, and list the obsolete rows. These
+///   are each change's previous version, and the tombstones before the compacted revision (C3).
+/// - Remove: delete the listed rows in ascending order, so that each page is read and written only once.
+///
+/// The compaction cursor in `meta` advances only when a window is finished, so a new leader or a restarted member
+/// repeats the unfinished window.
 public final class Compactor {
     private let connection: Connection
     private let meta: MetaTable
@@ -24,24 +27,24 @@ public final class Compactor {
     private let removeKey: Statement
     private var window: Window?
 
-    /// Bytes of keys that one step removes from the key index, exceeded by at most one key: about 20 ms.
+    /// The key bytes after which a step stops removing keys from the key index (table `cur`): about 20 ms of work.
     ///
     /// Long keys are costly, because a lookup in the index reads several other keys of similar length.
     private static let keyBytesPerStepMax = 1 << 20
-    /// Pages that one step frees (32 MiB), exceeded by at most a few changes: about 20 ms.
+    /// The freed pages (32 MiB) after which a step stops, at most a few changes later: about 20 ms of work.
     private static let pagesFreedPerStepMax: Int64 = 8192
-    /// Bytes that one step hashes, exceeded by at most one change: about 10 ms.
+    /// The hashed bytes after which a step stops, once it has finished the current change: about 10 ms of work.
     private static let hashedBytesPerStepMax: Int64 = 16 << 20
     /// The number of removals between checks of how many pages a step has freed.
     private static let removalsPerCheck = 8
     /// The number of changes that can be scanned in the time of one removal.
     private static let walkedPerRemoval = 4
-    /// The size of a window, in removal steps; it takes 4 MiB of memory with the default limit.
+    /// A window has this many times a step's `limit` of changes, which takes 4 MiB of memory at the default `limit`.
     private static let stepsPerWindow = 256
-    /// Caps a window regardless of the limit, because its rows are sorted in one step: about 25 ms.
+    /// The maximum number of changes in a window, whatever the `limit`; one step must sort them, in about 25 ms.
     private static let changesPerWindowMax = 1 << 18
-    /// Pages that one step reads from the database file, exceeded by at most one change; if the OS has not cached them,
-    /// that takes 0.1 to 0.2 s on the leader and on each follower.
+    /// The page reads from the database file after which a step stops, once its current change is done; uncached, they
+    /// take 0.1 to 0.2 s, on the leader and again on each follower.
     public static let pageLoadsPerStepMax = 100
 
     /// Whether the last step stopped at its limit on page reads or time, in which case many more steps may follow.
@@ -61,13 +64,15 @@ public final class Compactor {
 
     private struct Removal {
         let revision: Int64
-        /// The change that superseded the row; 0 for a tombstone, whose key is removed too unless it was recreated.
+        /// The change that superseded the row, or 0 if the row is listed because it is a tombstone.
+        ///
+        /// Removing a tombstone also removes its key from the key index, unless the key was created again.
         let successor: Int64
     }
 
-    /// The changes that are compacted together.
+    /// A run of consecutive changes that are first all scanned, and whose obsolete rows are then removed.
     private struct Window {
-        /// The value of the stored cursor, where the window starts.
+        /// Where the window starts, which is the value of the compaction cursor in `meta`.
         let start: Int64
         /// The first change that has not been scanned.
         var next: Int64
@@ -76,15 +81,15 @@ public final class Compactor {
         var isWalked = false
         /// Whether the window reaches the compacted revision.
         var isLast = false
-        /// The latest start of the next window; lowered when a new compaction must revisit scanned changes.
+        /// The next window starts no later than this; `begin` lowers it if scanned changes must be scanned again.
         var restart = Int64.max
         var removals: [Removal] = []
     }
 
     /// Prepares the statements on `connection`.
     ///
-    /// - Parameter hasher: if set, a compaction records a `CompactionHash`, provided that the previous one has
-    ///   finished.
+    /// - Parameter hasher: if set, each compaction records a `CompactionHash`, unless it begins before the previous
+    ///   compaction has finished.
     public init(connection: Connection, hasher: ChangeHasher? = nil) {
         self.connection = connection
         self.hasher = hasher
@@ -115,20 +120,22 @@ public final class Compactor {
 
     /// Starts a compaction at `revision`, which the caller has checked to be above the compacted revision (C1).
     public func begin(at revision: Int64) throws(StorageError) {
-        // Changes at the previously compacted revision are scanned again, even if an unfinished compaction has passed
-        // them: a tombstone at that revision was kept, and can now be removed.
+        // Start no later than the previous compacted revision, even if an unfinished compaction is already past it.
+        // That compaction had to keep the tombstones at exactly its revision, and this one can remove them.
         let compacted = try meta.value(.compacted)
         let former = PackedRevision(main: compacted ?? 0).rawValue
         let pending = try meta.value(.compactionCursor)
         let start = min(pending ?? former, former)
         try meta.set(.compacted, to: revision)
         try meta.set(.compactionCursor, to: start)
-        // The window is kept, because otherwise frequent compactions would keep any window from finishing.
+        // Keep the current window, and only note where to scan again after it. If each new compaction discarded the
+        // window, frequent compactions could prevent any window from finishing.
         if let current = window, current.next > former {
             window?.restart = min(current.restart, former)
         }
         window?.isLast = false
-        // An unfinished compaction has deleted rows that the new hash would need; etcd has no hash in that case either.
+        // Record no hash if the previous compaction is unfinished, because it has deleted rows that the new hash would
+        // need. etcd has no hash in that case either.
         if hasher != nil, pending == nil {
             try meta.set(
                 CompactionHash(previousRevision: compacted ?? -1, revision: revision, start: start))
@@ -142,7 +149,7 @@ public final class Compactor {
         #endif
     }
 
-    /// Does about the work of removing `limit` changes; returns whether more may be left.
+    /// Runs one step, which costs about as much as removing `limit` changes; returns whether work may remain.
     ///
     /// A step does less if the rows are large or have to be read from the disk.
     ///
@@ -202,8 +209,8 @@ public final class Compactor {
         if window.isLast { hash?.finish() }
         if let hash { try meta.set(hash) }
         guard window.isLast || window.walkedCount >= windowEnd else { return }
-        // A superseded tombstone is listed twice; its entry with successor 0, which needs the row's key, is popped
-        // first.
+        // A tombstone whose key was later recreated is listed twice: as a tombstone (successor 0) and as a superseded
+        // row. The first entry must be popped first, because it reads the key from the row before deleting it.
         window.removals.sort { ($0.revision, $0.successor) > ($1.revision, $1.successor) }
         window.isWalked = true
     }
@@ -271,9 +278,10 @@ public final class Compactor {
         return selectKey.count(0)
     }
 
-    /// Removes the base of a compacted change, unless the next version of its key shares that base.
+    /// Removes the base value that the removed change uses, unless the next version of its key uses it too.
     ///
-    /// Older versions are gone already, and the versions that share a base are consecutive.
+    /// A large value is stored as a delta against a base (`BaseTable`). Checking the next version is enough, because
+    /// older versions are already removed, and the versions that share a base are consecutive.
     private func releaseBase(of removal: Removal) throws(StorageError) {
         guard let base = try bases.reference(of: removal.revision)?.base else { return }
         var isShared = try bases.reference(of: removal.successor)?.base == base

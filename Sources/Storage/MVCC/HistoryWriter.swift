@@ -1,10 +1,11 @@
 // HistoryWriter.swift: imports changes from another store with their original revisions.
-// Belongs here: writing `log` and `cur`. Never here: reading the source (Offline).
+// Belongs here: writing `log` (all changes) and `cur` (each key's newest). Never here: reading the source (Offline).
 // Source: the tables of Schema.swift. KeyWriter assigns revisions; HistoryWriter takes them from the caller.
 
-/// Writes a history inside the writer's open transaction; confined to its thread.
+/// Appends imported changes inside the write connection's open transaction; confined to that connection's thread.
 ///
-/// Changes must arrive in ascending order. SQLite's journal is off, so after an error the batch must be discarded.
+/// Changes must arrive in ascending order of revision. SQLite's journal is off, so a failed statement is not undone,
+/// and the caller must discard the whole transaction after an error.
 public final class HistoryWriter {
     private let insertLog: Statement
     private let insertKey: Statement

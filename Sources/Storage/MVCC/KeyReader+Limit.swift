@@ -2,7 +2,7 @@
 // Belongs here: the bounded count. Never here: exact counts, which also need the last key (`KeyReader.countLive`).
 
 extension KeyReader {
-    /// Rows of the key index that are counted between two pauses: about 15 ms.
+    /// The number of rows of the key index (table `cur`) that one step counts before it calls `pause`: about 15 ms.
     private static let rowsPerLimitStep: Int64 = 100_000
 
     /// Whether more than `limit` keys exist in a range; it is meant for ranges that are known to be large.
@@ -11,7 +11,8 @@ extension KeyReader {
     package func hasMoreKeys(
         than limit: Int, from start: UnsafeRawBufferPointer, to end: RangeEnd, pause: () -> Void
     ) throws(StorageError) -> Bool {
-        // Finding a step's last key and then counting up to it is over twice as fast as one statement for both.
+        // Each step uses one statement to find the key at which it ends, and another to count the live keys before that
+        // key. This is more than twice as fast as a single statement that does both.
         let skip = connection.statement(
             "SELECT key FROM cur WHERE key >= ? ORDER BY key LIMIT 1 OFFSET \(Self.rowsPerLimitStep)"
         )

@@ -1,6 +1,7 @@
 // KeyReader.swift: queries for keys and their history, on one connection.
 // Belongs here: statements over `cur` and `log`. Never here: limits, sorting, encoding (Member/Range).
-// Source: Rules.md R1-R8, W4, W8. Older versions of a key are found by following the column `prev`.
+// Source: Rules.md R1-R8, W4, W8. The table `log` has one row per change, and `cur`, the key index, has each key's
+// newest change. A history search finds older versions of a key by following the column `prev` of `log`.
 
 /// The upper end of a key range (Rules.md R1).
 public enum RangeEnd {
@@ -20,7 +21,7 @@ public final class KeyReader {
     public let connection: Connection
     /// The tree of etcd's API v2, on the same connection.
     public private(set) lazy var tree = TreeTables(connection: connection)
-    /// A `ChangeCursor` has its own decoder, because its value may still be in use while another value is decoded.
+    /// Decodes all values except those of a `ChangeCursor`, which may still be in use and so need `changeDecoder`.
     private lazy var decoder = ValueDecoder(connection: connection)
     private lazy var changeDecoder = ValueDecoder(connection: connection)
     private let selectKey: Statement
@@ -32,13 +33,13 @@ public final class KeyReader {
     private let countBounded: Statement
     private let countUnbounded: Statement
     private let lastRevision: Statement
-    // Scan statements by shape and kind of range end; prepared lazily, since most connections need only some.
+    // One statement for each combination of `Shape` and `RangeEnd` case, prepared on first use.
     private var scans: [Statement?] = Array(repeating: nil, count: 9)
     private var eventScan: Statement?
     /// The cost of all reads so far, in SQLite VM steps of about 30 ns; a row takes about 15.
     ///
-    /// Each change skipped in a history search costs 2 us, because it is a separate lookup, often on an uncached page.
-    /// Rows read by `withLiveKey` and change cursors are not counted, but decoding their values is.
+    /// A history search adds about 2 us for each change that it skips, because each is a separate lookup, often on an
+    /// uncached page. For `withLiveKey` and change cursors, only decoding the values is counted, not reading the rows.
     public private(set) var work = 0
     /// Added to `work` for each change skipped in a history search, on top of the 8 steps for its row.
     private static let skippedChangeWork = 60
@@ -47,7 +48,7 @@ public final class KeyReader {
     /// Bytes of decoded values, or of counted keys, that cost one unit of `work`.
     private static let decodedBytesPerStep = 64
 
-    /// Thrown if a scan cannot find the row at which it was suspended; its state is immutable, so this is corruption.
+    /// Thrown if a resumed scan cannot find its last row; its transaction sees fixed data, so this means corruption.
     static let missingRowError = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row was missing when a scan resumed from it")
 
@@ -124,7 +125,7 @@ public final class KeyReader {
         return KeyRecord(selectKey, from: 0)
     }
 
-    /// Passes the key, the record and the value of one change to `body`; nil if it is compacted away.
+    /// Passes the key, the record and the value of one change to `body`; nil if compaction has removed the change.
     public func withChange<Result>(
         at revision: PackedRevision,
         _ body: (
@@ -154,7 +155,8 @@ public final class KeyReader {
 
     /// Passes the key's last change before the revision `main` to `body`; nil if there is none or it is compacted.
     ///
-    /// - Parameter previous: the predecessor of a change at `main`; it may itself be at `main`.
+    /// - Parameter previous: where the search starts: the `previous` link of a change at `main`. If one transaction
+    ///   changed the key twice, the link points to a change that is also at `main`, and the search skips it.
     public func withChange<Result>(
         _ previous: PackedRevision, before main: Int64,
         _ body: (
@@ -184,7 +186,8 @@ public final class KeyReader {
 
     /// Creates a statement that scans all leased keys, ordered by lease and key.
     ///
-    /// It returns the key and the lease. Its parameters, the lease and key to start after, are bound to scan all rows.
+    /// Each row has the key and the lease. The statement is initially bound to scan from the beginning. To resume a
+    /// scan, bind the last lease and key that were read as parameters 1 and 2.
     public func leasedKeys() throws(StorageError) -> Statement {
         let statement = connection.statement(
             """
@@ -244,7 +247,8 @@ public final class KeyReader {
 
     /// The columns that a scan of the key index returns.
     ///
-    /// Deleted keys are returned too: skipping millions of them inside SQLite would keep the caller from pausing.
+    /// A scan also returns deleted keys. If SQLite filtered them out, a single step could skip millions of rows, and
+    /// the caller could not pause in between.
     enum Shape: Int {
         case records
         /// Records, and the values of live keys.
@@ -312,7 +316,8 @@ public final class KeyReader {
     ///
     /// - Parameters:
     ///   - newest: The key's newest change, or the result of an earlier search that ran out of budget.
-    ///   - budget: If it runs out, the search returns a revision after `position`, having skipped at least one change.
+    ///   - budget: When it is used up, the search stops early, but only after skipping at least one change. The result
+    ///     is then still after `position`; pass it as `newest` to continue.
     public func revision(
         of newest: PackedRevision, asOf position: PackedRevision, until budget: ReadBudget
     ) throws(StorageError) -> PackedRevision {

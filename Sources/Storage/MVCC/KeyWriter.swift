@@ -20,12 +20,12 @@ public final class KeyWriter {
     /// Main revision of the newest request that changed something, in this batch or before.
     public private(set) var revision: Int64
 
-    /// Values below this length stay plain: reading a base would cost more than it saves.
+    /// Shorter values are not stored as deltas, because reading the earlier value would cost more than a delta saves.
     public static let encodedBytesMin = 2048
 
     /// Prepares the statements and reads the current revision.
     ///
-    /// - Parameter encodedBytesMin: lower in tests and in the simulator only.
+    /// - Parameter encodedBytesMin: overrides the default length; only tests and the simulator lower it.
     public init(connection: Connection, encodedBytesMin: Int = KeyWriter.encodedBytesMin)
         throws(StorageError)
     {

@@ -9,7 +9,7 @@ public struct MemberRow: Equatable, Sendable {
         case voter = 0
         /// Receives the log but does not vote until it is explicitly promoted.
         case learner = 1
-        /// A future voter without data yet: a learner that the leader promotes automatically once it has caught up.
+        /// A learner that has no data yet, and that the leader promotes automatically once it has caught up.
         case joining = 2
     }
 

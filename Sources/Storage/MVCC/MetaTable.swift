@@ -7,11 +7,11 @@ public struct MetaTable {
     public enum Name: String, Sendable {
         /// The format that a release must support to read the tables, as encoded by `FormatTable`.
         case formatVersion = "format"
-        /// The lower format to which values are being converted; absent otherwise.
+        /// The older format to which the store is being downgraded; absent unless a downgrade is in progress.
         case formatTarget = "format_target"
-        /// The packed revision of the next value to convert; absent when none is left.
+        /// The packed revision of the next value to convert to another format; absent when none is left.
         case formatCursor = "format_cursor"
-        /// Present until a new cluster has chosen its format.
+        /// Present in a new cluster until its leader has chosen a format that all initial members support.
         case formatUndecided = "format_undecided"
         /// The compacted main revision; absent on a store never compacted (Rules.md C2).
         case compacted
@@ -27,28 +27,31 @@ public struct MetaTable {
         case clusterID = "cluster"
         /// The cluster's random incarnation, as a bit pattern; absent until the first leader has chosen it.
         case incarnation
-        /// The Raft index at which an in-place migration continued etcd's log; absent in other clusters.
+        /// The Raft index at which this cluster continued etcd's log after an in-place migration; absent otherwise.
         case migratedIndex = "migrated_index"
         /// The Raft term at `migratedIndex`.
         case migratedTerm = "migrated_term"
-        /// The timeline from which a restore or a recovery made this cluster, as a bit pattern.
+        /// The ID of the timeline from which this cluster was restored or recovered, as a bit pattern.
+        ///
+        /// A timeline is one history of the data; every bootstrap, restore and recovery starts a new one.
         case parentTimeline = "parent_timeline"
         /// The revision at which this cluster branched from `parentTimeline`.
         case parentRevision = "parent_revision"
-        /// An upper bound on the revision at which an ancestor timeline was restored or rolled back; absent if none
-        /// was.
+        /// Like `parentRevision`, but for earlier restores or rollbacks: none of them was at a higher revision.
+        ///
+        /// It is absent if `parentTimeline` was itself neither restored nor rolled back.
         case earlierRestoredRevision = "earlier_restored_revision"
-        /// The jumps of the clock that make recorded times uncertain (`ClockJumpList`); absent if there are none.
+        /// Wall clock jumps, which make the recorded times of revisions uncertain (`ClockJumpList`); absent if none.
         case clockJumps = "clock_jumps"
-        /// The continuous backup's destination and operators' requests for it, encoded by the server.
+        /// Where the continuous backup is written, and what operators have asked it to do; encoded by the server.
         case archive
-        /// A lower bound on the current revision, set by a restore that raised it above the newest change.
+        /// A lower bound on the current revision, set when a restore bumps the revision past that of the newest change.
         case revisionFloor = "revision_floor"
         /// The Raft configuration, encoded by the server; absent until the first membership change.
         case membership
         /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"
-        /// Orders declarations of the desired size, so that stale ones are detected (`DeclareMembersRequest`).
+        /// The version of the request that last set the desired size, to detect stale ones (`DeclareMembersRequest`).
         case declaredVersion = "declared_version"
         /// The ordinal of the StatefulSet's first pod, plus one; 0 if the size did not come from a StatefulSet.
         case declaredPodsStart = "declared_pods_start"

@@ -1,10 +1,11 @@
 // PackedRevision.swift: a change's main revision and sub-revision, packed into one integer.
 // Belongs here: packing. Never here: which revision comes next (KeyWriter.swift).
-// Source: Rules.md S2 (sub-revision); one integer key keeps the log table a plain rowid table.
+// Source: Rules.md S2 (sub-revision). Packed into one integer, the pair can be the rowid of the table `log`.
 
 /// The position of a change in the history: main revision in the high 43 bits, sub-revision in the low 20.
 ///
-/// Packed values sort like (main, sub) pairs. 0 means "none".
+/// As in etcd, the main revision numbers the write requests, and the sub-revision numbers the changes within one
+/// request. Packed values sort like (main, sub) pairs. 0 means "none".
 public struct PackedRevision: Hashable, Comparable, Sendable {
     package static let subBits: Int64 = 20
     /// The maximum number of changes in one request.
@@ -45,7 +46,7 @@ public struct PackedRevision: Hashable, Comparable, Sendable {
 public struct KeyRecord: Equatable, Sendable {
     /// The revision of the change.
     public var revision: PackedRevision
-    /// The main revision at which the key was last created; a tombstone may keep that of the deleted key.
+    /// The main revision at which the key was last created; in a tombstone, that of the deleted key, or 0 if unknown.
     public var createRevision: Int64
     /// The number of puts since the key was last created; 0 marks a tombstone.
     public var version: Int64
@@ -60,7 +61,7 @@ public struct KeyRecord: Equatable, Sendable {
         self.lease = lease
     }
 
-    /// The record that comparisons use for a key that does not exist (Rules.md T8).
+    /// The record that a Txn's comparisons use for a key that does not exist (Rules.md T8).
     public static let missing = KeyRecord(
         revision: PackedRevision(rawValue: 0), createRevision: 0, version: 0, lease: 0)
 

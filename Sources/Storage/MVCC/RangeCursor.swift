@@ -12,8 +12,8 @@ public enum ValueNeed: Sendable {
 
 /// Iterates over a range in key order; returned bytes are valid until the next `next()` or `suspend()`.
 ///
-/// Cursors share the reader's prepared statements, so only one per `KeyReader.Shape` and kind of `RangeEnd` may be
-/// open.
+/// Cursors share the reader's prepared statements: one for each combination of `KeyReader.Shape` and `RangeEnd` case.
+/// Two cursors that use the same statement must not be open at the same time.
 public final class RangeCursor {
     private let reader: KeyReader
     private let statement: Statement
@@ -28,7 +28,7 @@ public final class RangeCursor {
     private var oldValueCount = 0
     private(set) var isDone = false
     private var rowCount = 0
-    /// The reader's `work` is updated after this many rows of a scan.
+    /// A scan adds its cost to `KeyReader.work` every this many rows, so that budgets notice a long scan.
     static let rowsPerCount = 1_024
     // When this budget runs out, `next` calls `mayContinue` and starts a new one.
     private var budget: ReadBudget
@@ -69,14 +69,14 @@ public final class RangeCursor {
 
     /// Resets the statement but remembers the position, from which the next move continues.
     ///
-    /// The next move must be in the same transaction, because it needs the same state.
+    /// The next move must be in the same transaction, because the cursor must find the same row again.
     public func suspend() {
         guard !isDone, suspendedAt == nil, statement.hasRow else { return }
         suspendedAt = Array(key)
         reader.finish(statement)
     }
 
-    // Returns to the suspended key itself, because a search through its history may be unfinished.
+    // Moves back to the key at which the cursor was suspended, not past it: its history search may be unfinished.
     private func resume(at suspendedKey: [UInt8]) throws(StorageError) {
         suspendedAt = nil
         suspendedKey.withUnsafeBytes { statement.bind(1, copying: $0) }
@@ -139,9 +139,10 @@ public final class RangeCursor {
         ReadBudget(of: reader, work: 20_000, pageLoads: 10)
     }
 
-    /// Moves to the next key, or pauses while skipping deleted keys or changes after the requested revision.
+    /// Moves to the next key, or returns `.paused` if the budget is used up first.
     ///
-    /// - Parameter budget: The cursor pauses once it runs out, but a move after `suspend` always makes progress.
+    /// - Parameter budget: Limits the work spent on skipping deleted keys and changes after the requested revision. The
+    ///   first move after `suspend` makes progress even if the budget is already used up.
     public func move(until budget: ReadBudget) throws(StorageError) -> Move {
         precondition(!isDone, "a finished cursor was moved")
         if let suspendedAt {
@@ -192,7 +193,7 @@ public final class RangeCursor {
     private func load(_ historical: PackedRevision) throws(StorageError) -> Bool {
         guard historical.rawValue != 0 else { return false }
         if historical.rawValue == statement.integer(1) {
-            // Most keys have not changed since that revision, so the key index has everything except the value.
+            // The usual case: the key is unchanged since the requested revision, so the key index has its record.
             record = newestRecord
             guard record.isLive else { return false }
             if case .none = values { return true }

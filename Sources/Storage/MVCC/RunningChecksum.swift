@@ -28,7 +28,7 @@ public struct RunningChecksum: Equatable, Sendable {
         byteCount += Int64(bytes.count)
     }
 
-    /// Appends the bytes that `next` covers, without needing the bytes themselves.
+    /// Extends this checksum as if the bytes that were hashed into `next` had been appended to it.
     public mutating func add(_ next: RunningChecksum) {
         value = Self.product(value, Self.power(ofBytes: next.byteCount)) ^ next.value
         byteCount += next.byteCount

@@ -5,15 +5,17 @@
 /// The tables of a store.
 ///
 /// `log` is append-only, with one row per change; `prev` links each change to the key's previous one. `cur` is the key
-/// index: it holds the newest change of each key, including deleted keys until they are compacted. `ver` is offset by
-/// `versionBias` to keep its encoded width constant, so that SQLite overwrites the record in place and a Raft entry
-/// holds a few changed bytes instead of half a page.
+/// index: it holds the newest change of each key, including deleted keys until they are compacted.
+///
+/// `ver` is the key's version plus `versionBias`. SQLite stores small integers in fewer bytes, so without the bias a
+/// row would grow with its version. A row of constant size is overwritten in place, and the Raft entry then holds a few
+/// changed bytes instead of half a page.
 public enum Schema {
     /// The value of the row `format` in `meta` for format 1; see `FormatTable` for later formats.
     public static let formatVersion: Int64 = 1
     /// Replaces `formatVersion` while auth is enabled, so that releases without auth refuse the store.
     public static let formatVersionWithAuth: Int64 = 2
-    /// Added to stored versions; a tombstone stores exactly this.
+    /// Added to a key's version in the column `ver`; a tombstone has version 0, so it stores exactly this number.
     package static let versionBias: Int64 = 1 << 24
 
     /// Tables that a format 1 store from an older release may lack; a missing table is read as empty.
@@ -89,8 +91,8 @@ public enum Schema {
 
     /// Whether all tables of this release exist.
     ///
-    /// If this is false on its tip, the leader calls ``create(on:)`` or ``upgrade(on:)`` in a transaction that becomes
-    /// a separate log entry; followers receive the tables as pages.
+    /// If its tip lacks tables, the leader calls ``create(on:)`` or ``upgrade(on:)`` in a transaction that becomes a
+    /// log entry of its own. Followers get the new tables by applying that entry's page changes.
     public static func isCurrent(on connection: Connection) throws(StorageError) -> Bool {
         guard try exists(on: connection) else { return false }
         #if SIMULATION
@@ -111,8 +113,9 @@ public enum Schema {
     }
 
     #if SIMULATION
-        /// Makes a new writer simulate the first release: later tables are created as TEMP, so they never reach the
-        /// store.
+        /// Makes a newly opened write connection behave like Martlet's first release, which lacked `laterStatements`.
+        ///
+        /// Those tables are created as TEMP tables, so statements that use them work, but they never reach the store.
         package static func actAsFirstRelease(on connection: Connection) throws(StorageError) {
             for statement in laterStatements {
                 try connection.execute(

@@ -9,8 +9,8 @@ public struct LeaseRow: Equatable, Sendable {
     public var id: Int64
     /// Granted time to live in seconds.
     public var timeToLive: Int64
-    /// Seconds left at the leader's last lease checkpoint, or `timeToLive` if there was none; 0 if the lease has
-    /// expired but its keys are not all deleted yet.
+    /// The seconds left at the leader's last lease checkpoint (`timeToLive` before the first one), or 0 if the lease
+    /// has expired but its keys are not all deleted yet.
     public var remaining: Int64
 
     /// Creates a lease row.

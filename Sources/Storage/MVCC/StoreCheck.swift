@@ -15,7 +15,7 @@ public struct StoreCheck {
         try connection.integer("SELECT count(*) FROM log") ?? 0
     }
 
-    /// How many keys point to a change that is missing, or that belongs to another key.
+    /// How many rows of the key index (`cur`) point to a change that is missing from `log` or belongs to another key.
     public func danglingKeyCount() throws(StorageError) -> Int64 {
         try connection.integer(
             """
@@ -24,10 +24,12 @@ public struct StoreCheck {
             """) ?? 0
     }
 
-    /// Decodes every encoded value; returns the number of leaked bases, which would never be removed.
+    /// Decodes every delta-encoded value; returns the number of leaked bases, which nothing would ever remove.
     ///
-    /// A base is leaked if no change uses it, or if its own version is compacted and a key's newest version still uses
-    /// it, but it is not listed as stale.
+    /// A base is a full value against which later versions of its key are stored as deltas. It is leaked in two cases:
+    /// - No change uses it.
+    /// - A key's newest version uses it, and the version that it was made from is compacted, but it is missing from
+    ///   `value_stale`, the list of bases that are due to be replaced.
     ///
     /// - Throws: `corrupt` for a value that cannot be decoded.
     @discardableResult

@@ -47,7 +47,6 @@ struct ByteReader {
 
 /// LEB128 encoding: seven bits per byte, least significant first.
 enum VarInt {
-    /// The maximum encoded length of a 32-bit number.
     static let bytesMax = 5
 
     /// Writes a number and returns the address after its last byte.

@@ -2,7 +2,9 @@
 // Belongs here: the order of writes and syncs. Never here: the thread, the log (the caller appends the intent).
 // Source: Docs.docc/Pages.md, "Checkpoint" with its crash cases.
 //   announced --intentIsDurable()--> pages --step()--> side --step()--> meta --step()--> done
-// Invariants: nothing is written before the intent is durable; the meta slot is written only after the pages and their
+// The intent is a log record that lists the pages to be written, so that recovery knows which ones a crash may have
+// torn. The phases write the pages to `db`, their checksums to `db.pages` (side), and the new state to `db.meta`.
+// Invariants: nothing is written before the intent is durable; `db.meta` is written only after the pages and their
 // checksums are durable; the file is truncated last. Readers and the writer run concurrently.
 
 internal import Glibc
@@ -25,7 +27,6 @@ public final class Checkpoint {
         byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
     private let pagesPerSync: Int
     private var phase = Phase.announced
-    /// Pages written since the last sync.
     private var unsyncedPages = 0
     private var hasFailed = false
     /// The state that the database file holds once the checkpoint completes.
@@ -79,9 +80,10 @@ public final class Checkpoint {
 
     /// Writes about `pages` pages or performs one sync; returns true when the checkpoint is complete.
     ///
-    /// - Throws: `disk(.full)` if a write ran out of space, or `corruptPage` if a page image that an older reader needs
-    ///   cannot be read; drop this checkpoint and begin another later. Any other failure is permanent: the store
-    ///   refuses further checkpoints, and redo repairs the file at the next startup. Do not step after any error.
+    /// - Throws: `disk(.full)` if a write ran out of space, or `corruptPage` if the file's old copy of a page, which a
+    ///   reader still needs, cannot be read. In these two cases, drop this checkpoint and begin another later. Any
+    ///   other failure is permanent: the store refuses further checkpoints, and the next startup repairs the file by
+    ///   replaying the log. Do not call `step` again after any error.
     public func step(pages limit: Int) throws(StorageError) -> Bool {
         precondition(limit > 0, "a step of \(limit) pages")
         precondition(!hasFailed, "a step after a failure")
@@ -98,7 +100,7 @@ public final class Checkpoint {
             switch error {
             // A full disk loses no data: a later checkpoint writes these pages again.
             case .disk(.full) where phase != .meta: throw error
-            // A corrupt old image is harmless too: a later checkpoint overwrites it once its readers are gone.
+            // A corrupt old copy is not fatal either: once no reader needs it, a later checkpoint overwrites it.
             case .corruptPage: throw error
             default: throw store.failCheckpoint(error)
             }
@@ -176,7 +178,7 @@ public final class Checkpoint {
     private func finish() throws(StorageError) {
         let files = store.files
         try files.meta.store(target)
-        // This also removes pages that an interrupted checkpoint appended, which recovery leaves in the file.
+        // Use the file's real size: an interrupted checkpoint may have appended pages, which recovery leaves there.
         let bytes = UInt64(target.pageCount) << PageLimits.pageShift
         try onDisk { () throws(DiskError) in
             if try files.size() > bytes { try files.cut(to: target.pageCount) }

@@ -3,16 +3,18 @@
 // Source of the layout: Docs.docc/Pages.md, "Intent". Integers are little-endian.
 
 /// The pages that a checkpoint replaces in the database file, with the hashes they will have.
+///
+/// After a crash, recovery uses the intent to learn which pages may be torn, and to verify them once they are restored.
 struct CheckpointIntent: Equatable {
     static let version: UInt8 = 1
     /// The version byte of an intent that omits the page hashes.
     static let versionWithoutHashes: UInt8 = 2
 
-    /// The log index of the database file before the checkpoint.
+    /// The log index of the state that the database file holds before the checkpoint.
     var fromIndex: UInt64
     /// The state of the database file after the checkpoint.
     var state: StoreState
-    /// Ascending by page; only pages within `state.pageCount`.
+    /// The pages to write, in ascending order; none is beyond `state.pageCount`.
     var pages: [(page: UInt32, hash: UInt64)]
     /// Whether page hashes are included; a very large intent omits them to fit in a log record.
     var hasHashes: Bool
@@ -42,7 +44,6 @@ struct CheckpointIntent: Equatable {
         return bytes
     }
 
-    /// Decodes an intent; nil if the bytes are malformed.
     init?(_ payload: [UInt8]) {
         let read = payload.withUnsafeBytes { all -> CheckpointIntent? in
             guard let start = all.baseAddress else { return nil }

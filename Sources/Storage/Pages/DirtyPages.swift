@@ -1,6 +1,6 @@
-// DirtyPages.swift: pages with versions that the database file does not have.
+// DirtyPages.swift: pages whose committed changes are in memory but not yet in the database file.
 // Belongs here: the list, and selecting a checkpoint's pages from it. Never here: writing them (Checkpoint.swift).
-// Invariant: a page is listed exactly once if its slot has `isDirty` set. Guarded by the store's lock.
+// Invariant: a page is listed, once, if and only if its `PageSlot.isDirty` is set. Guarded by the store's lock.
 
 /// The pages that the next checkpoint writes.
 struct DirtyPages {
@@ -14,10 +14,10 @@ struct DirtyPages {
         pages.append(page)
     }
 
-    /// Removes the pages that changed up to `target`; pages that changed again later stay listed for the next
-    /// checkpoint.
+    /// Takes the pages that a checkpoint of `target` must handle; those that changed after `target` also stay listed.
     ///
-    /// - Returns: the pages to write, ascending, and the truncated pages, whose versions only need to be released.
+    /// - Returns: `changed`, the pages to write, ascending; and `cut`, the pages beyond the end of the database at
+    ///   `target`, which are not written and only need their in-memory versions released.
     mutating func take(
         through target: StoreState, _ table: borrowing PageTable
     ) -> (changed: [(page: UInt32, hash: UInt64)], cut: [UInt32]) {

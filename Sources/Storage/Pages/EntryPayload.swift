@@ -1,4 +1,4 @@
-// EntryPayload.swift: the encoding of one batch in the log and on the wire.
+// EntryPayload.swift: encodes a batch (the page changes of one transaction) as the payload of a Raft log entry.
 // Belongs here: header, compression. Never here: ranges within a page (PageDiff.swift), log records (WAL/).
 // Source of the layout: Docs.docc/Pages.md, "Entry". Integers are little-endian.
 
@@ -34,7 +34,6 @@ struct EntryHeader: Equatable {
         (output + 40).storeBytes(of: header.packedWord.littleEndian, as: Int64.self)
     }
 
-    /// Decodes and validates the header; nil if it is malformed.
     init?(_ reader: inout ByteReader) {
         guard let version = reader.integer(UInt8.self), version == Self.version,
             let flags = reader.integer(UInt8.self),
@@ -70,7 +69,7 @@ struct EntryHeader: Equatable {
 extension StateHeader {
     /// Reads the header of the state that an entry produces, without applying the entry; nil if it is malformed.
     ///
-    /// Used by watches and metrics on a node that has received the entry but not yet applied it.
+    /// Used to find out which storage format an entry requires.
     public init?(entryPayload: [UInt8]) {
         let found = entryPayload.withUnsafeBytes { bytes -> EntryHeader? in
             guard let start = bytes.baseAddress else { return nil }
@@ -92,7 +91,7 @@ extension PageStore {
         }
     }
 
-    /// Whether the entry's batch continues in the next entry; such an intermediate state must never be published.
+    /// Whether the batch continues in the next entry, so that this entry's state is partial and must not be published.
     public static func isContinued(entryPayload: [UInt8]) -> Bool {
         entryPayload.count >= EntryHeader.bytes && entryPayload[1] & EntryHeader.continuedFlag != 0
     }
@@ -146,7 +145,8 @@ struct EntryBuffer: ~Copyable {
             if !header.isCompressed { body.copyMemory(from: start, byteCount: count) }
             header.write(to: destination)
         }
-        // Memory accounting uses an entry's length, so an entry that compressed well must not keep its spare capacity.
+        // Memory accounting counts an entry's length, not its capacity. If compression left much of the array unused,
+        // copy the entry into a smaller one.
         guard payload.capacity > 2 * payload.count + 1024 else { return payload }
         return payload.withUnsafeBytes { Array($0) }
     }

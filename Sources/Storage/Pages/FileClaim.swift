@@ -6,7 +6,7 @@ struct FileClaim {
     /// The state of the last completed checkpoint; a running checkpoint may have written newer pages.
     private(set) var base: StoreState
     private(set) var isTaken = false
-    /// Whether checkpoints are paused, because one would invalidate a snapshot that is being fetched.
+    /// Whether checkpoints are paused while a snapshot is fetched, which is useless if the file advances past it.
     private var areCheckpointsHeld = false
     /// The first failed write or sync; every later claim fails with this error.
     private var failure: StorageError?

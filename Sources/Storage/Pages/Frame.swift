@@ -1,4 +1,4 @@
-// Frame.swift: a page buffer and its link in the page's version chain.
+// Frame.swift: a buffer for one version of a page, linked into the list of that page's versions (its version chain).
 // Belongs here: its layout. Never here: which version a reader sees (PageStore+Read.swift).
 
 internal import Synchronization
@@ -7,11 +7,13 @@ internal import Synchronization
 struct FrameHeader: ~Copyable {
     /// The next older version of the page; readers follow it without a lock.
     let older = Atomic<UnsafeMutableRawPointer?>(nil)
-    /// The log index that wrote these bytes; `Frame.unsealed` until the batch is assigned an index.
+    /// The index of the log entry that wrote these bytes; `Frame.unsealed` until the leader has assigned that index.
     let index = Atomic<UInt64>(0)
-    /// The hash of the bytes; valid once they are encoded, applied or verified.
+    /// The hash of the bytes; valid once they were encoded into an entry, applied from one, or read and verified.
     var hash: UInt64 = 0
-    /// The reclamation epoch in which the frame was unlinked; guarded by the store's lock.
+    /// The epoch (`ReaderSlots`) in which the frame was unlinked; guarded by the store's lock.
+    ///
+    /// The frame is reused only after all readers from that epoch or earlier have finished.
     var retiredEpoch: UInt64 = 0
     /// The next frame in `RetiredQueue`; guarded by the store's lock.
     var next: UnsafeMutableRawPointer?
@@ -53,7 +55,7 @@ package struct Frame: Equatable {
         return Frame(raw)
     }
 
-    /// Sets the reference bit for clock eviction, avoiding the store if it is already set.
+    /// Marks the frame as recently used, for clock eviction; skips the atomic write if it is already marked.
     @inline(__always)
     func touch() {
         if header.pointee.referenced.load(ordering: .relaxed) == 0 {

@@ -1,6 +1,6 @@
 // FramePool.swift: allocates page buffers, reuses them, and returns idle ones to the system.
 // Belongs here: allocation. Never here: what a buffer is used for (PageBuffers.swift).
-// Buffers are reused last in, first out: the first touch of fresh memory costs microseconds a page.
+// Buffers are reused last in, first out, because the first access to fresh memory takes microseconds per page.
 
 internal import Glibc
 internal import Synchronization
@@ -68,7 +68,7 @@ struct FramePool: ~Copyable {
 
     /// Returns the memory of idle buffers to the system; call without the lock, then pass them to `add(released:)`.
     ///
-    /// Buffers are not aligned to OS pages, so only runs of adjacent buffers free any memory.
+    /// The OS frees only whole pages, and buffers are not aligned to them, so adjacent buffers are released together.
     static func release(_ buffers: inout [UnsafeMutableRawPointer]) {
         buffers.sort(by: >)
         let mask = Int(getpagesize()) - 1
@@ -92,7 +92,7 @@ struct FramePool: ~Copyable {
 }
 
 extension PageStore {
-    /// Returns the memory of page buffers that were not needed since the last call to the system; any thread.
+    /// Gives the system back the memory of page buffers that have been unused since the last call; any thread.
     public func releaseIdleMemory() {
         var idle = withLock { $0.buffers.takeIdle() }
         guard !idle.isEmpty else { return }

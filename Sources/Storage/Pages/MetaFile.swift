@@ -1,4 +1,4 @@
-// MetaFile.swift: records the state of the database file in two slots that are written alternately.
+// MetaFile.swift: records the last checkpoint's state in two slots (disk blocks) that are written alternately.
 // Belongs here: the slots. Never here: when they are written (Checkpoint.swift).
 // Source of the layout: Docs.docc/Pages.md, "db.meta". A crash can tear only the slot that is being written.
 
@@ -28,8 +28,8 @@ final class MetaFile: @unchecked Sendable {
 
     /// Returns the newest state, or nil if neither slot is valid.
     ///
-    /// A slot with a media error counts as torn if the other slot is valid. The unreadable slot may have been the newer
-    /// one, so the caller must check that the log continues from the returned state.
+    /// If one slot has a media error and the other is valid, the valid one is used. The unreadable slot may have been
+    /// the newer one, so the caller must check that the log still has all entries after the returned state.
     ///
     /// - Throws: `incompatible` if a newer version of this program wrote the file.
     func load() throws(StorageError) -> StoreState? {
@@ -54,8 +54,9 @@ final class MetaFile: @unchecked Sendable {
 
     /// Rewrites and syncs the loaded slot; must be called before anything relies on the loaded state.
     ///
-    /// The previous process may have died before syncing the slot, or its sync may have failed, which leaves the block
-    /// clean in the OS page cache but not on disk. If a crash tears this rewrite, the other slot is still intact.
+    /// The slot may exist only in the OS page cache: the previous process may have died before syncing it, or its sync
+    /// may have failed. After a failed sync the OS treats the block as clean, so another sync alone would not write it.
+    /// If a crash tears this rewrite, the other slot is still intact.
     func rewriteAndSync() throws(StorageError) {
         guard !newest.isEmpty else { return }
         try onDisk { () throws(DiskError) in
@@ -65,8 +66,8 @@ final class MetaFile: @unchecked Sendable {
 
     /// Overwrites an unreadable slot with the loaded state; must be called before the store advances from that state.
     ///
-    /// Otherwise the slot could become readable again and take precedence, after the log and file have diverged from
-    /// it.
+    /// Otherwise the slot could become readable again, and a later startup could prefer the state in it, which by then
+    /// matches neither the log nor the database file.
     func rewriteUnreadableSlot(_ state: StoreState) throws(StorageError) {
         guard failure != nil else { return }
         try store(state)
@@ -97,7 +98,8 @@ final class MetaFile: @unchecked Sendable {
 
     /// Durably writes a state over the older slot.
     ///
-    /// A release refuses the file if either slot has an unknown format, so a format downgrade is written to both slots.
+    /// If the state has an older format than the other slot, it is written to both. An older release refuses the file
+    /// as long as either slot has a format that it does not know.
     func store(_ state: StoreState) throws(StorageError) {
         try write(state)
         if formats.contains(where: { $0 > state.header.format }) { try write(state) }
