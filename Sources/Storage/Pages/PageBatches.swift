@@ -4,13 +4,13 @@
 
 internal import DequeModule
 
-/// The resulting state and changed pages of a sealed or applied batch, or of several merged published batches.
+/// The state and the changed pages after one batch (a log entry's page changes), or after several merged batches.
 struct PageBatch {
     var state: StoreState
     var pages: [UInt32]
 }
 
-/// The batches whose superseded page versions are not yet collected: published batches first, then unpublished.
+/// The batches whose pages may still have older versions to free: first the published ones, then the unpublished.
 struct PageBatches {
     /// The state after the newest batch that was assigned a log index.
     private(set) var tip: StoreState
@@ -21,7 +21,7 @@ struct PageBatches {
     /// Oldest first.
     private var batches: Deque<PageBatch> = []
     private(set) var publishedCount = 0
-    /// The number of batches published since the last merge, plus the number of their pages.
+    /// A measure of the work for the next `merge`: the batches published since the last one, plus their pages.
     private var unmerged = 0
 
     init(from state: StoreState) {
@@ -37,7 +37,6 @@ struct PageBatches {
 
     var needsMerging: Bool { unmerged >= PageLimits.unmergedPagesMax }
 
-    /// Appends a batch and advances the tip to it.
     mutating func append(_ batch: PageBatch) {
         precondition(
             batch.state.index > tip.index,
@@ -73,18 +72,19 @@ struct PageBatches {
         return batch.pages
     }
 
-    /// Removes the oldest published batch and returns its pages; nil if a reader at `oldest` still needs an older
-    /// state.
+    /// Removes the oldest published batch and returns its pages, unless its index is after `oldest`.
+    ///
+    /// `oldest` is the index of the oldest reader, which still needs the versions that later batches replaced.
     mutating func takeOldest(through oldest: UInt64) -> [UInt32]? {
         guard publishedCount > 0, batches[0].state.index <= oldest else { return nil }
         publishedCount -= 1
         return batches.removeFirst().pages
     }
 
-    /// Merges consecutive published batches that no reader's pin separates.
+    /// Merges each run of consecutive published batches, unless a reader has pinned (is reading) a state between them.
     ///
-    /// Otherwise a slow reader would retain one batch per entry since its state, all to be processed at once when it
-    /// finishes. After merging, a page is listed only once for each version that must stay in memory.
+    /// Batches are kept until the oldest reader is past them. Without merging, a slow reader would retain one batch per
+    /// entry, all to be processed at once when it finishes. A merged batch lists each of its pages only once.
     ///
     /// - Parameter pins: the log indexes that readers have pinned, ascending.
     mutating func merge(pins: [UInt64]) {

@@ -1,7 +1,9 @@
 // PageBuffers.swift: all buffers of a page store: free buffers, page versions, cached file images and retired buffers.
 // Belongs here: how buffers are linked and unlinked. Never here: when (PageStore+Publish.swift), page contents.
-// All changes happen under the store's lock, while readers follow the links without locking.
-// Invariant: an unlinked buffer is retired, and is reused only once no reader can still be accessing it.
+// Each page has a chain of in-memory versions, newest first, and may have a cached copy of its bytes in the database
+// file (its image). A reader pins a log index, and sees the newest version at or below that index.
+// All changes happen under the store's lock, while readers follow the links without locking. Invariant: an unlinked
+// buffer is retired: it waits in a queue, and is reused only once no reader can still be accessing it.
 
 internal import Synchronization
 
@@ -13,7 +15,7 @@ struct PageBuffers: ~Copyable {
     private var retired = RetiredQueue()
     /// The number of buffers in version chains.
     private(set) var versionCount = 0
-    /// The current reclamation epoch, recorded in each buffer when it is retired.
+    /// The current epoch of epoch-based reclamation (`ReaderSlots`), recorded in each buffer when it is retired.
     private(set) var epoch = ReaderSlots.firstEpoch
 
     init(cacheBytes: Int) {
@@ -35,7 +37,7 @@ struct PageBuffers: ~Copyable {
         pool.take(page: page, index: index)
     }
 
-    /// Returns a buffer that was never linked to the pool.
+    /// Gives a buffer straight back to the pool; it must never have been linked, so that no reader can have seen it.
     mutating func recycle(_ frame: Frame) { pool.recycle(frame) }
 
     mutating func takeIdle() -> [UnsafeMutableRawPointer] { pool.takeIdle() }
@@ -79,7 +81,7 @@ struct PageBuffers: ~Copyable {
         tail.header.pointee.older.store(frame.raw, ordering: .releasing)
     }
 
-    /// Retires all versions older than the one that a reader of `oldest` sees.
+    /// Retires all versions older than the one that is visible at the log index `oldest`.
     mutating func retireBelow(_ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64) {
         guard let kept = slot.pointee.version(at: oldest) else { return }
         var next = kept.header.pointee.older.load(ordering: .relaxed)
@@ -94,7 +96,7 @@ struct PageBuffers: ~Copyable {
         }
     }
 
-    /// Retires the versions at or below `limit` that are visible neither at a pinned index nor at `limit`.
+    /// Retires the versions older than the one visible at `limit`, except those visible at a pinned index.
     ///
     /// - Parameter pins: the pinned indexes below `limit`, ascending.
     mutating func retireUnpinned(
@@ -119,7 +121,7 @@ struct PageBuffers: ~Copyable {
     ///
     /// - Parameters:
     ///   - base: the state of the database file.
-    ///   - oldest: the oldest state that a reader has pinned.
+    ///   - oldest: the oldest log index that a reader has pinned.
     mutating func releaseVersions(
         of page: UInt32, base: StoreState, oldest: UInt64, _ table: borrowing PageTable
     ) -> Bool {
@@ -130,7 +132,7 @@ struct PageBuffers: ~Copyable {
         return true
     }
 
-    /// Retires all versions up to `index` of a truncated page, once no reader sees a state that contains the page.
+    /// Retires the versions up to `index` of a page that was truncated away; no reader may still need them.
     private mutating func dropVersions(
         _ slot: UnsafeMutablePointer<PageSlot>, through index: UInt64
     ) {
@@ -169,7 +171,7 @@ struct PageBuffers: ~Copyable {
             newer = current
             frame = older
         }
-        // The checkpointed version is no longer in memory: a newer version superseded it.
+        // Nothing is left to move if the checkpointed version was already retired in favor of a newer one.
         guard isHeld, let frame else { return true }
         guard frame.header.pointee.isInBase, frame.index <= oldest else { return false }
         frame.header.pointee.isInBase = false
@@ -193,8 +195,9 @@ struct PageBuffers: ~Copyable {
         slot.pointee.clean.store(frame.raw, ordering: .releasing)
     }
 
-    /// Caches a page read from the file, unless it is already cached, may be torn, or has changed on disk since
-    /// `index`.
+    /// Caches a page that was just read from the file, where its last change was at `index`.
+    ///
+    /// The page is rejected if it is already cached, may be torn, or has since been overwritten by a checkpoint.
     ///
     /// - Returns: the buffer, or nil if it was rejected and returned to the pool.
     mutating func install(
@@ -244,7 +247,6 @@ private struct RetiredQueue {
         count += 1
     }
 
-    /// Removes the oldest buffer if it was retired before `epoch`.
     mutating func popFirst(before epoch: UInt64) -> Frame? {
         guard let frame = first, frame.header.pointee.retiredEpoch < epoch else { return nil }
         first = frame.header.pointee.next.map { Frame($0) }

@@ -1,14 +1,15 @@
 // PageDiff.swift: encodes and applies the byte ranges in which a page differs from its previous version.
 // Belongs here: one page. Never here: which pages, headers, compression (EntryPayload.swift).
 // Ranges hold the new bytes themselves, so applying them twice, or to a torn page, gives the same result.
-// Format: (length, gap, bytes)* 0; length >= 1; gap counts from the end of the previous range; numbers are LEB128.
+// Format: any number of ranges (length, gap, bytes), then a length of 0. The gap is the distance from the end of the
+// previous range. Numbers are LEB128.
 
 internal import Glibc
 
 enum PageDiff {
     /// An upper bound on the output of `encode`; the worst case is one range, with its length and gap, every 9 bytes.
     static let bytesMax = PageLimits.pageBytes * 2
-    /// The shortest run of unchanged bytes that starts a new range; shorter runs are cheaper to include.
+    /// A run of at least this many unchanged bytes ends a range; a shorter run is cheaper to include in the range.
     private static let gapMin = 8
     /// Pages are compared in blocks of this size with `memcmp`, and differing blocks then word by word.
     private static let blockBytes = 256
@@ -43,7 +44,6 @@ enum PageDiff {
         return writer.finish()
     }
 
-    /// Collects differing bytes into ranges.
     private struct RangeWriter {
         var output: UnsafeMutableRawPointer
         let page: UnsafeRawPointer

@@ -17,10 +17,8 @@ struct PageFiles {
         meta = MetaFile(file: try disk.open("\(directory)/db.meta", create: true))
     }
 
-    /// The path of `db`.
     var path: String { database.path }
 
-    /// The length of `db` in bytes.
     func size() throws(DiskError) -> UInt64 { try database.size() }
 
     /// Reads consecutive pages starting at `page`.
@@ -43,7 +41,6 @@ struct PageFiles {
             as: UInt8.self, repeating: 0)
     }
 
-    /// Writes consecutive pages starting at `page`.
     func write(_ bytes: UnsafeRawBufferPointer, from page: UInt32) throws(DiskError) {
         try database.write(bytes, at: Self.offset(of: page))
     }

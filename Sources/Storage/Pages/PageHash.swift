@@ -1,7 +1,8 @@
 // PageHash.swift: a 64-bit checksum of a page's contents and page number.
 // Belongs here: the hash function. Never here: where hashes are stored.
-// Each step is a bijection of the lane for a fixed word and of the word for a fixed lane, so an error within one
-// aligned word is always detected; any other error is missed with probability 2^-64. Not cryptographic.
+// The page's 8-byte words are folded into eight accumulators (lanes). Changing either input of `step` alone always
+// changes its result, so an error within one aligned word is always detected. Any other error is missed with
+// probability 2^-64. The hash is not cryptographic.
 
 enum PageHash {
     private static let factor: UInt64 = 0xD6E8_FEB8_6659_FD93
@@ -22,7 +23,7 @@ enum PageHash {
 
     /// Hashes a page; `bytes` must be `PageLimits.pageBytes` long and 8-byte aligned.
     ///
-    /// The page number is mixed in, so that swapping two pages changes the hash of the database.
+    /// The database's hash is the XOR of its page hashes; mixing in the page number makes it detect swapped pages.
     static func hash(page: UInt32, _ bytes: UnsafeRawPointer) -> UInt64 {
         let pageSalt = UInt64(page) &* 0x9E37_79B9_7F4A_7C15
         var a = seeds.0 ^ pageSalt

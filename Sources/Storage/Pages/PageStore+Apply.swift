@@ -1,18 +1,20 @@
 // PageStore+Apply.swift: applies entries from the leader or the local log directly to pages, without SQL.
 // Belongs here: patching, verification, finishing recovery. Never here: which entries are committed.
-// An entry is fully verified before anything changes, so a bad entry leaves the store unchanged.
+// An entry is fully verified before anything changes, so a bad entry leaves the store unchanged. Redo is the replay of
+// the local log at startup. It also restores the pages that an interrupted checkpoint may have torn.
 
 extension PageStore {
     /// Applies an entry to the tip and verifies that the result matches the leader's; writer thread only.
     ///
-    /// Used by followers and by redo. An open writer connection must be reopened afterwards (Pages.md, trap 11).
+    /// Used by followers and by redo. An open writer connection must be reopened afterwards, because SQLite's page
+    /// cache is then stale (Pages.md, trap 11).
     /// - Throws: `corrupt` if the payload is malformed or the resulting database hash differs from the leader's;
     ///   `incompatible` if a newer version wrote it; `disk` or `corruptPage` if a page that it patches is unreadable or
     ///   corrupt in memory. The tip is unchanged after an error.
     public func apply(index: UInt64, term: UInt64, payload: [UInt8]) throws(StorageError) {
         precondition(
             index > batches.tip.index, "index \(index) is not after the tip \(batches.tip.index)")
-        // Opening a writer on an empty store writes page 1, even if the writer is never used.
+        // Drop the pending write of page 1 that SQLite makes whenever a writer is opened on an empty store.
         if batches.tip.pageCount == 0 { dropPending() }
         precondition(
             !pending.hasChanges && pending.encoded == nil, "applying beneath an open batch")
@@ -58,7 +60,7 @@ extension PageStore {
             guard body.remaining == 0 else { throw Self.malformed(index, "trailing bytes") }
             try removeHashes(after: entry.pageCount, &state.databaseHash)
             if recovery != nil {
-                // The underlying pages may be torn, so the hash is verified only once redo has passed the checkpoint.
+                // Pages read from the file may be torn, so accept the entry's hash for now; `verifyRecovery` checks it.
                 state.databaseHash = entry.databaseHash
             } else if state.databaseHash != entry.databaseHash {
                 try verifyInputPages(of: pages)
@@ -69,9 +71,10 @@ extension PageStore {
         }
     }
 
-    /// Checks whether a page that an entry patches was already corrupt in memory, so that only that page needs repair.
+    /// Throws `corruptPage` if one of `pages` was already corrupt in memory before the entry patched it.
     ///
-    /// Called only after a hash mismatch, to spare normal entries a second hash of each page.
+    /// Naming the page lets it be repaired alone. This runs only after a database hash mismatch, so that normal entries
+    /// do not hash each page twice.
     private func verifyInputPages(of pages: [UInt32]) throws(StorageError) {
         for page in pages where page <= batches.tip.pageCount {
             let old = try bytes(of: page, at: batches.tip.index)
@@ -125,10 +128,11 @@ extension PageStore {
 
     /// Verifies that redo has restored the pages that an interrupted checkpoint may have torn, and admits readers.
     ///
-    /// Call on the writer thread after applying and publishing the last entry known to be committed. `apply` also does
-    /// this when it reaches an entry past the checkpoint. Does nothing if no checkpoint was interrupted.
-    /// - Throws: `corruptPage` if a page differs from the checkpoint's intent, which a crash alone cannot cause;
-    ///   `corrupt` if the log ends before the checkpoint. Either requires a healthy copy of the database.
+    /// Call on the writer thread after applying and publishing the last entry known to be committed. `apply` runs the
+    /// same check when it reaches an entry past the checkpoint. Does nothing if no checkpoint was interrupted.
+    /// - Throws: `corruptPage` if a page does not have the hash that the checkpoint logged for it (its intent), which a
+    ///   crash alone cannot cause; `corrupt` if the log ends before the checkpoint. In both cases the database must be
+    ///   replaced with a healthy copy.
     public func finishRecovery() throws(StorageError) {
         guard let recovery else { return }
         guard batches.tip.index >= recovery.state.index else {
@@ -158,7 +162,8 @@ extension PageStore {
             throw .corrupt(
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
-        // Pages past the new end stay suspect: they may have been truncated, and are no longer needed.
+        // Only the intent's pages are now verified. Pages that the checkpoint was to truncate stay marked as possibly
+        // torn, which is harmless because the database no longer contains them.
         withLock { _ in
             for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
         }

@@ -1,13 +1,14 @@
 // PageStore+Checkpoint.swift: how a checkpoint updates page versions and the cache while readers are active.
 // Belongs here: steps under the store's lock. Never here: writing and syncing files (Checkpoint.swift).
-// Readers never block: before a page is overwritten in the file, its old image is linked into the version chain if a
-// reader of an older state may need it. The new version stays in the chain until no such reader is left.
+// A reader pins a log index, and looks for a page first in the page's chain of in-memory versions, then in the file.
+// Readers never block: before a page is overwritten in the file, its old bytes (its image) are linked into the chain if
+// a reader of an older state may need them. The new version stays in the chain until no such reader is left.
 
 extension PageStore {
     /// Begins a checkpoint at the committed state; any thread, one at a time.
     ///
-    /// Returns nil if the database file is already at that state, if readers are not admitted yet, or while checkpoints
-    /// are paused. A checkpoint can safely be dropped until `intentIsDurable` is called.
+    /// Returns nil if the database file is already at that state, if recovery is not complete, or while checkpoints are
+    /// paused. A checkpoint can safely be dropped until `intentIsDurable` is called.
     /// - Throws: `busy` while another checkpoint runs; the permanent error of an earlier checkpoint.
     public func beginCheckpoint() throws(StorageError) -> Checkpoint? {
         let claimed = try withLock { (shared) throws(StorageError) -> StoreState? in
@@ -30,9 +31,10 @@ extension PageStore {
 
     /// Prevents new checkpoints until `resumeCheckpoints`; any thread.
     ///
-    /// Used when repairing the file from a snapshot, which is useless once the file is newer than it. Call this before
-    /// requesting the snapshot, and keep checkpoints paused until the restart that installs it. If page versions
-    /// meanwhile exceed `PageStoreOptions.pinnedBytesMax`, checkpoints run anyway and a new snapshot is needed.
+    /// Used when the file is to be repaired from a snapshot, because a checkpoint could advance the file past the
+    /// snapshot and make it useless. Call this before requesting the snapshot, and keep checkpoints paused until the
+    /// restart that installs it. If page versions meanwhile take more memory than `PageStoreOptions.pinnedBytesMax`,
+    /// checkpoints run anyway and a new snapshot is needed.
     /// - Returns: false if a checkpoint is still running; call again later.
     public func holdCheckpoints() -> Bool {
         #if SIMULATION
@@ -49,7 +51,7 @@ extension PageStore {
         withLock { $0.file.hold(false) }
     }
 
-    /// Releases the checkpoint's pin and file claim, and marks pages that were not durably written as dirty again.
+    /// Releases the checkpoint's pin and its exclusive right to write the file, and marks the given pages dirty again.
     func endCheckpoint(unfinished: [UInt32], cut: [UInt32]) {
         withLock { shared in
             for page in unfinished {
@@ -73,8 +75,7 @@ extension PageStore {
         withLock { $0.file.fail(error) }
     }
 
-    /// Records the newest version up to `target` as the file's image of the page, and returns it for the caller to
-    /// write.
+    /// Returns the version of a page that the checkpoint of `target` must write, and records it as the file's image.
     ///
     /// The caller must have pinned `target`, which keeps the version in memory.
     func replaceImage(_ page: UInt32, target: UInt64) throws(StorageError) -> Frame {
@@ -103,10 +104,12 @@ extension PageStore {
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // Pins below `base.index` are ignored: their version is already in the chain, or their state lacks the page
-        // (and after an aborted checkpoint the file may not hold the image). A pin below `collectedIndex` is about to
-        // be retried by its reader, and its versions may be gone. A page that is still suspect was past the end of the
-        // database when readers were admitted.
+        // The image is not kept for the following:
+        // - A pin below `base.index`. That reader's version is already in the chain, or its state lacks the page. After
+        //   an aborted checkpoint, the file may not even hold the image.
+        // - A pin below `collectedIndex`. Its versions may be gone, and its reader is about to pin a newer state.
+        // - A page that is still marked as possibly torn (`isSuspect`). It was past the end of the database when
+        //   recovery finished, so no reader needs the file's copy.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
             let first = max(slot.pointee.base.index, shared.collectedIndex)
             guard let reader = readers.pins(below: target).first(where: { $0 >= first }),
@@ -140,7 +143,7 @@ extension PageStore {
         }
     }
 
-    /// Releases the versions that the file now holds durably.
+    /// Records that the file durably holds `target`, and releases the in-memory versions that this makes redundant.
     func release(_ pages: [UInt32], cut: [UInt32], target: StoreState, from: StoreState) {
         withLock { shared in
             shared.file.advance(target)
@@ -151,11 +154,12 @@ extension PageStore {
                     table[page].pointee.base.truncate(at: target.index)
                 }
             }
-            // The checkpoint's own pin no longer counts.
+            // The checkpoint still pins `target.index`, but that pin does not lower the result.
             let oldest = readers.oldestPin(atMost: target.index)
             for page in pages { shared.residual.add(page, table[page]) }
             shared.releaseResidual(oldest: oldest, table)
-            // If a reader finished meanwhile, the next `collect` unlinks its versions and must then retry these pages.
+            // A reader may have finished since the last `collect`, so that its old versions are still linked and kept
+            // these pages from being released. Make the next `collect` try again after it has unlinked them.
             shared.residual.forceRetry()
             shared.reclaim(readers)
         }

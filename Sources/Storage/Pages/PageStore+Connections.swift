@@ -7,11 +7,12 @@ internal import CSQLite
 extension PageStore {
     /// Opens the single writable connection; writer thread only.
     ///
-    /// Open a new one for each leadership term: after `discard` or `apply` its cache is stale, and the store rejects it
-    /// (trap 11). With the journal off there is no partial undo, so ROLLBACK the whole batch on any error (trap 1).
+    /// Open a new one for each leadership term: after `discard` or `apply`, the connection's cache is stale, and the
+    /// store rejects it (trap 11). SQLite's journal is off, so a single failed statement cannot be undone. On any
+    /// error, ROLLBACK the whole transaction (trap 1).
     ///
     /// - Parameter spills: whether SQLite writes changed pages to the store before COMMIT when its cache is full, so
-    ///   that a large transaction holds only one copy of them. Only `discard` undoes such a transaction (trap 2).
+    ///   that they are not in memory twice. Undoing such a transaction needs `discard`, not just ROLLBACK (trap 2).
     public func openWriter(spills: Bool = false) throws(StorageError) -> Connection {
         precondition(recovery == nil, "a writer before recovery is complete")
         let connection = try connect(readOnly: false)
@@ -22,7 +23,7 @@ extension PageStore {
             "page_size = \(PageLimits.pageBytes)", "locking_mode = EXCLUSIVE",
             "journal_mode = OFF",
         ]
-        // On an empty database this writes page 1, which becomes part of the first batch.
+        // On an empty database this pragma writes page 1, which then becomes part of the first log entry.
         if batches.tip.pageCount == 0 { pragmas.append("auto_vacuum = INCREMENTAL") }
         try set(pragmas, on: StoreReader(connection: connection))
         sqlite3_progress_handler(
@@ -55,7 +56,7 @@ extension PageStore {
         }
         let connection = try connect(readOnly: true)
         let reader = StoreReader(connection: connection)
-        // The value of `mmap_size` does not matter: it only enables xFetch, and nothing is mapped.
+        // Nothing is really mapped. Any positive `mmap_size` makes SQLite call xFetch, which returns pages uncopied.
         try set(
             [
                 "temp_store = MEMORY", "cache_size = -\(PageLimits.readerCacheKiB)",
@@ -64,7 +65,7 @@ extension PageStore {
         return reader
     }
 
-    /// Sets pragmas; some read page 1, so the store's detailed error is thrown in preference to SQLite's.
+    /// Sets pragmas; if one fails while reading page 1, throws the store's detailed error instead of SQLite's.
     private func set(_ pragmas: [String], on reader: StoreReader) throws(StorageError) {
         do throws(StorageError) {
             for pragma in pragmas { try reader.connection.execute("PRAGMA \(pragma)") }
@@ -74,7 +75,7 @@ extension PageStore {
     }
 }
 
-/// A read-only connection and the state that it has pinned; confined to its owner's thread.
+/// A read-only connection, whose open transaction pins one committed state; confined to its owner's thread.
 public final class StoreReader {
     /// The connection; every transaction on it sees one committed state.
     public let connection: Connection
@@ -93,15 +94,15 @@ public final class StoreReader {
         file.pointee.isPinned ? file.pointee.pinned : nil
     }
 
-    /// Leaves the reclamation epoch so that retired buffers can be freed; the open transaction keeps its pinned state.
+    /// Declares that the reader holds no pointers into page buffers, so that the store can reuse unlinked buffers.
     ///
-    /// The reader then retains only old versions of pages that change, as a snapshot does. No statement may be active,
-    /// because an active statement holds pointers into page buffers.
+    /// The open transaction keeps its pinned state, and the store keeps only the old page versions that this state
+    /// needs. No statement may be active, because an active statement holds pointers into page buffers.
     public func suspend() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.leave(file.pointee.slot) }
     }
 
-    /// Re-enters the reclamation epoch after `suspend`; call before reading again.
+    /// Protects the page buffers from reuse again after `suspend`; call before the next read.
     public func resume() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.enter(file.pointee.slot) }
     }

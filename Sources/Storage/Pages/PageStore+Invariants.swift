@@ -1,4 +1,4 @@
-// PageStore+Invariants.swift: checks run after each publication; release builds check only the order of states.
+// PageStore+Invariants.swift: checks that run after each `publish`; release builds check only the order of indexes.
 // Belongs here: checks. Never here: anything that changes the store.
 // Source: Architecture.md, "Invariants", 1. PageBatches, FileClaim and PendingPages check their own local invariants.
 
@@ -9,7 +9,7 @@ extension PageStore {
     func checkInvariants(_ shared: borrowing SharedPages) {
         if let violation = orderViolation(shared) { preconditionFailure(violation) }
         #if DEBUG || SIMULATION
-            // Scan a large store less often, so that the average cost stays at `checkedPagesMax` pages.
+            // Scan a large store less often, so that on average `checkedPagesMax` pages are checked per call.
             let interval = UInt64(batches.pageCountMax / PageLimits.checkedPagesMax + 1)
             guard batches.committed.index % interval == 0 else { return }
             if let violation = pageViolation(shared) { preconditionFailure(violation) }
@@ -35,7 +35,7 @@ extension PageStore {
     #if DEBUG || SIMULATION
         /// Scans all pages and describes the first violated invariant, or returns nil.
         func pageViolation(_ shared: borrowing SharedPages) -> String? {
-            // Pending versions have no log index yet, so their order cannot be checked.
+            // Skip the check while the writer has uncommitted pages: they have no log index yet, so they have no order.
             guard !pending.hasChanges, batches.pageCountMax > 0 else { return nil }
             var (versions, images, dirty, residual) = (0, 0, 0, 0)
             for page in 1...batches.pageCountMax {
@@ -68,8 +68,9 @@ extension PageStore {
             return nil
         }
 
-        /// Checks that a committed page is marked dirty if the file lacks its version, and is in memory if it may be
-        /// torn.
+        /// Checks that a committed page is safe, and describes the violation if it is not.
+        ///
+        /// The page must be dirty if the file lacks its version, and in memory if the file's copy may be torn.
         private func committedViolation(
             _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>,
             _ shared: borrowing SharedPages
@@ -79,8 +80,8 @@ extension PageStore {
                 return recovery == nil && slot.pointee.base.isSuspect
                     ? "page \(page) may be torn, and is not in memory" : nil
             }
-            // `base.index` is no use here, as a failed checkpoint advances it too. A running checkpoint clears
-            // `isDirty`.
+            // Test `isInBase` and not `base.index`, because a failed checkpoint advances `base.index` too. Accept any
+            // page while the file is claimed, because a running checkpoint clears `isDirty` before it writes the page.
             guard !version.header.pointee.isInBase, !slot.pointee.isDirty, !shared.file.isTaken
             else { return nil }
             return "page \(page): no checkpoint will write version \(version.index)"

@@ -9,7 +9,7 @@ extension PageStore {
     ///   - disk: the file system.
     ///   - directory: receives `db`, `db.pages` and `db.meta`, all durable on return.
     ///   - pageCount: the number of pages in the database.
-    ///   - header: the state header that matches the database's tables.
+    ///   - header: the revisions and the format, which must agree with the database's tables.
     ///   - index: the log index of the new store's state.
     ///   - term: the term of the entry at `index`.
     ///   - read: fills the buffer from the given byte offset of the source database.
@@ -54,7 +54,7 @@ extension PageStore {
         try onDisk { () throws(DiskError) in try files.syncDirectory() }
     }
 
-    /// Writes all committed pages to the database file, without logging an intent for crash recovery.
+    /// Writes all committed pages to the database file, without first logging the page list that crash recovery needs.
     public func checkpointWithoutLog() throws(StorageError) {
         guard let checkpoint = try beginCheckpoint() else { return }
         checkpoint.intentIsDurable()

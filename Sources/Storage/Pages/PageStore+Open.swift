@@ -1,6 +1,7 @@
 // PageStore+Open.swift: opens and validates the store in a directory, or creates an empty store.
 // Belongs here: the order of startup checks. Never here: redo (PageStore+Apply.swift), reading the log (WAL/).
-// An interrupted checkpoint is detected by its intent, which the caller reads from the log.
+// Before it writes, a checkpoint logs an intent: its target state and its pages. If the newest intent is ahead of
+// `db.meta`, that checkpoint was interrupted, and redo (replaying the log) must restore the pages it may have torn.
 
 extension PageStore {
     /// Opens the store in a directory that exists, or creates an empty one there.
@@ -69,10 +70,10 @@ extension PageStore {
         return try MetaFile(file: file).load()
     }
 
-    /// The error of an unreadable `db.meta` slot, if the store was opened from the other slot; nil once it is
-    /// rewritten.
+    /// The read error if one of the two slots of `db.meta` was unreadable at startup; nil once that slot is rewritten.
     ///
-    /// The unreadable slot may have been the newer one, which explains a log that starts after `checkpointState`.
+    /// The store was then opened from the other slot, which may be the older one. That would explain a gap between
+    /// `checkpointState` and the start of the log.
     public var unreadableSlot: StorageError? {
         guard let failure = files.meta.failure else { return nil }
         return .disk(failure)
@@ -96,7 +97,7 @@ extension PageStore {
                 reason: "it is empty, but should have \(size) bytes as of index \(base.index)")
         }
         if let failure = files.meta.failure, recovery == nil, size == 0, databaseBytes > 0 {
-            // The unreadable slot may be the newer one, and an empty state has no checksums to verify the file against.
+            // The readable slot says that the store is empty, but `db` has data, so the unreadable slot may be newer.
             throw .disk(failure)
         }
         table.reserve(through: max(pageCount, 1))
@@ -122,8 +123,8 @@ extension PageStore {
 
     /// Marks the pages that the interrupted checkpoint may have left torn.
     ///
-    /// Besides the pages it was to write, these include the pages it was to truncate: an earlier interrupted checkpoint
-    /// may have written them, and redo reads them until it reaches the truncating entry.
+    /// These are the pages that it was to write, and also those that it was to truncate. An earlier interrupted
+    /// checkpoint may have torn the latter, and redo reads them until it reaches the entry that truncates them.
     private func markSuspect(_ intent: CheckpointIntent) {
         for (page, _) in intent.pages { table[page].pointee.base.setSuspect(true) }
         guard intent.state.pageCount < batches.committed.pageCount else { return }
@@ -132,10 +133,10 @@ extension PageStore {
         }
     }
 
-    /// Finishes the truncation that a completed checkpoint did not get to.
+    /// Truncates `db` to the checkpointed size, in case a crash came between a checkpoint and its truncation.
     ///
-    /// A file that is too short is left alone; its missing pages are repaired like corrupt pages. A nonempty file whose
-    /// state is empty is also left alone, because no checksums confirm that state.
+    /// A file that is too short is left alone; its missing pages are repaired like corrupt pages. The file is also left
+    /// alone if the checkpointed state is empty: no checksums confirm that state, so truncating could lose data.
     private func truncateExcess(databaseBytes: UInt64, size: UInt64) throws(StorageError) {
         guard size > 0, databaseBytes > size else { return }
         try onDisk { () throws(DiskError) in try files.cut(to: batches.committed.pageCount) }

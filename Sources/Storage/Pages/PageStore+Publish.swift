@@ -12,7 +12,7 @@ extension PageStore {
             withLock { for page in pages { $0.dirty.add(page, table[page]) } }
         }
         batches.advance(index, term: term)
-        // Readers are refused until recovery is complete, but old versions must still be collected.
+        // During crash recovery, readers do not get the new state yet, but old page versions must still be freed.
         if recovery == nil { admitReaders() }
         collect()
         if batches.needsMerging { mergePublished() }
@@ -24,7 +24,7 @@ extension PageStore {
         withLock { $0.states.append(old, epoch: $0.buffers.epoch) }
     }
 
-    /// Rolls the tip back to `index` and drops pending writes; writer thread only.
+    /// Rolls the tip back to `index`, and drops the writes that are not yet part of a log entry; writer thread only.
     ///
     /// `index` must not be below the committed index. The writer connection must be reopened afterwards.
     public func discard(after index: UInt64) {
@@ -44,7 +44,7 @@ extension PageStore {
         pending.clear(pageCount: batches.tip.pageCount)
     }
 
-    /// Drops the pages that SQLite wrote since the last `seal`.
+    /// Drops the pages that SQLite wrote since the last log entry was made (`seal`).
     func dropPending() {
         withLock { shared in
             for page in pending.pages {
@@ -75,7 +75,9 @@ extension PageStore {
         }
     }
 
-    /// Merges published batches that no reader's pin separates; writer thread only.
+    /// Merges the lists of pages that published entries changed, except across an index that a reader has pinned.
+    ///
+    /// This keeps the lists from growing with every entry while a reader is slow. Writer thread only.
     func mergePublished() {
         batches.merge(pins: withLock { _ in readers.pins(below: batches.committed.index) })
     }

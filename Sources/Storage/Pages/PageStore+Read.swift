@@ -1,15 +1,17 @@
 // PageStore+Read.swift: looks up the contents of a page as of a log index.
 // Belongs here: the lookup order: versions, cache, file. Never here: pinning (VFS/), eviction (PageBuffers.swift).
-// No lock is needed, because a checkpoint links a page's old image into the version chain before overwriting it, if any
-// reader needs it. A reader therefore rechecks the chain after reading the file's image, to detect that race.
+// A page comes from its chain of in-memory versions if possible, and otherwise from the file or a cached copy of it.
+// Lookups take no lock, so a checkpoint may overwrite the page in the file meanwhile. Before it does, it links the old
+// bytes into the chain if any reader needs them. A reader therefore checks the chain again after it has read the page
+// from the file or the cache, and prefers what it finds there.
 
 internal import Synchronization
 
 extension PageStore {
     /// Returns the page as of `index` without copying it, or nil if the page cannot be cached now.
     ///
-    /// The caller must have pinned `index` or be the writer. It must be between `ReaderSlots.enter` and `leave`, and
-    /// must not use the bytes after `leave`.
+    /// The caller must be the writer, or have pinned `index` so that its versions are kept. It must call this between
+    /// `ReaderSlots.enter` and `leave`, and must not use the bytes after `leave`, when the buffer may be reused.
     ///
     /// - Parameter reader: the slot whose `pageLoads` counts a read from the file.
     @inline(__always)
@@ -158,10 +160,10 @@ extension PageStore {
         #if SIMULATION
             if StorageBug.pageChecksumIgnored.isPlanted { return true }
         #endif
-        // Only redo reads a suspect page, and the checksum is verified after redo has restored it.
+        // Skip the check for a page that a crash may have torn. Only log replay reads it, and verifies it afterwards.
         if image.isSuspect || PageHash.hash(page: page, bytes) == image.hash { return true }
         guard baseImage(slot).index == image.index else { return false }
-        // Record the failure regardless of the caller; otherwise the page is not repaired until a scrub finds it.
+        // Record the failure here, since the caller may not; otherwise the page is not repaired until a scrub finds it.
         let corruption = StorageError.corruptPage(
             page: page, reason: "the file's bytes do not match their checksum")
         recordFailure(corruption)

@@ -11,7 +11,7 @@ public struct ScrubResult: Equatable, Sendable {
     public var pagesRead: Int
     /// The pages that are unreadable or fail their checksum, ascending.
     public var corruptPages: [UInt32]
-    /// The number of mismatches that are inconclusive, because a checkpoint is writing or will rewrite the page.
+    /// The number of checksum mismatches that prove nothing, because a checkpoint is writing or will rewrite the page.
     public var postponedPages: Int
 }
 
@@ -28,7 +28,7 @@ public struct PageImage: Equatable, Sendable {
 }
 
 extension PageStore {
-    /// A consistent view of the file's state and of the expected indexes and hashes of consecutive pages.
+    /// What the file should hold: the last checkpoint's state, and the indexes and hashes of consecutive pages.
     private struct Expected {
         var base: StoreState
         var images: [BaseImage.Fields]
@@ -106,8 +106,9 @@ extension PageStore {
 
     /// Whether a checksum mismatch proves corruption on disk.
     ///
-    /// It does not if the file may have changed during the read, or if a version of the page is in memory: a running or
-    /// interrupted checkpoint may have written that version, and the next checkpoint rewrites the page anyway.
+    /// It proves nothing if the file may have changed during the read. It also proves nothing if a version of the page
+    /// is in memory: a running or interrupted checkpoint may have written that version, and the next checkpoint
+    /// rewrites the page anyway.
     private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool
     {
         let slot = table[page]
@@ -165,12 +166,13 @@ extension PageStore {
             page: page, index: index, hash: PageHash.hash(page: page, buffer), bytes: Array(bytes))
     }
 
-    /// Durably overwrites corrupt pages in the file with good copies, excluding checkpoints meanwhile.
+    /// Durably overwrites corrupt pages in the file with good copies; no checkpoint can start meanwhile.
     ///
-    /// - Parameter copies: pages that match `expected(of:)`, from `image(of:notAfter:)` on a peer, or on this store if
-    ///   the page is still in memory.
+    /// - Parameter copies: pages whose hashes match `expected(of:)`. They come from `image(of:notAfter:)`, called on a
+    ///   peer, or on this store if the page is still in memory.
     /// - Throws: `corruptPage`, before writing anything, if a copy has the wrong checksum; `busy` while a checkpoint
-    ///   runs; `disk`, which disables checkpoints permanently unless a write found the disk full.
+    ///   runs; `disk` if a write or the sync fails. A `disk` error also disables checkpoints permanently, except when a
+    ///   write found the disk full.
     public func repair(_ copies: [PageImage]) throws(StorageError) {
         guard !copies.isEmpty else { return }
         try beginRepair(copies.map { (page: $0.page, hash: $0.computedHash) })

@@ -1,8 +1,9 @@
 // PageStore+Write.swift: encodes the pages that SQLite wrote as a batch, and seals it (assigns its log index).
 // Belongs here: the leader's writes. Never here: followers (PageStore+Apply.swift), publishing
 // (PageStore+Publish.swift).
-// Diffs are taken against the store's image of a page, never against SQLite's cached copy. A page that the database
-// grew past without writing it is all zeros on every node (Pages.md, trap 9).
+// The pages that SQLite writes are pending until `encode` turns their diffs into a log entry and `seal` gives it an
+// index. Diffs are taken against the store's copy of a page, never against SQLite's cached copy. If SQLite extends the
+// database and skips a page, that page is all zeros on every member (Pages.md, trap 9).
 
 internal import Synchronization
 
@@ -38,11 +39,11 @@ extension PageStore {
 
     /// Encodes the pages that SQLite wrote since the last `seal` as an entry; `seal` then assigns its log index.
     ///
-    /// Call after COMMIT, on the writer thread. A batch without changes still yields an entry, which carries the
-    /// header.
+    /// Call after COMMIT, on the writer thread. A batch without changes still yields an entry, which carries `header`.
     /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read; `tooLarge` if the batch
-    ///   exceeds the entry limits; `changedInMemory` if executing the batch again may succeed. After any error the
-    ///   caller must drop the pending writes with `discard(after: tipState.index)`.
+    ///   exceeds the entry limits; `changedInMemory` if only a cached copy of a page was corrupt, so that executing the
+    ///   batch again may succeed. After any error the caller must drop the pending writes with
+    ///   `discard(after: tipState.index)`.
     public func encode(header: StateHeader) throws(StorageError) -> [UInt8] {
         try encode(header: header, split: nil)[0]
     }
@@ -104,7 +105,7 @@ extension PageStore {
         }
     }
 
-    /// Writes the next pages into `buffer`; returns those that changed, and the bytes written.
+    /// Writes the diffs for one entry into `buffer`, taking pages from `rest`; returns the changed pages and the size.
     private func encodePart(
         of rest: inout ArraySlice<UInt32>, _ split: Split?, _ databaseHash: inout UInt64
     ) throws(StorageError) -> (pages: [UInt32], used: Int) {
@@ -127,8 +128,7 @@ extension PageStore {
         return (pages, used)
     }
 
-    /// Writes the diff of one page and returns its end; if the page is unchanged, drops it from the batch and returns
-    /// nil.
+    /// Writes the diff of one page and returns its end, or drops an unchanged page from the batch and returns nil.
     private func encodePage(
         _ page: UInt32, to output: UnsafeMutableRawPointer, _ databaseHash: inout UInt64
     ) throws(StorageError) -> UnsafeMutableRawPointer? {
@@ -137,10 +137,11 @@ extension PageStore {
         let isNew = page > batches.tip.pageCount
         let old = isNew ? nil : try bytes(of: page, at: batches.tip.index)
         let oldHash = isNew ? 0 : try tipHash(page)
-        // Otherwise a bit flip in memory would be replicated as valid data, and healthy members would look corrupt.
+        // Verify the old page first. A diff against a page with a flipped bit would be replicated as valid, and the
+        // healthy members, which get a different hash from it, would look corrupt.
         if let old, PageHash.hash(page: page, old) != oldHash {
             let (corruption, isInFile) = diagnoseMemoryCorruption(page)
-            // Only the cached copy was corrupt: the next reader reloads the page from disk, and only this batch fails.
+            // If only the cached copy was corrupt, the next read reloads the page from disk, and only this batch fails.
             guard !isInFile else { throw .changedInMemory(page: page) }
             recordFailure(corruption)
             throw corruption
@@ -159,8 +160,9 @@ extension PageStore {
         return end
     }
 
-    /// Builds the error for a tip page that is corrupt in memory; if it is only a cached copy, evicts it and sets
-    /// `isInFile`.
+    /// Builds the error for a page of the tip that is corrupt in memory.
+    ///
+    /// If the corrupt bytes are only a cached copy of the file's page, this evicts them and returns `isInFile` as true.
     func diagnoseMemoryCorruption(_ page: UInt32) -> (corruption: StorageError, isInFile: Bool) {
         let slot = table[page]
         let isInFile = withLock { shared in
@@ -177,7 +179,8 @@ extension PageStore {
             return version.header.pointee.hash
         }
         let hash = slot.pointee.base.hash
-        // Recheck the chain to detect a race: a checkpoint updates `base.hash` before it releases the version.
+        // A checkpoint may be changing `base.hash`, so look in the chain again and prefer a version found there. If
+        // there is none, `hash` is current, because a checkpoint updates it before it unlinks the version.
         return slot.pointee.version(at: batches.tip.index)?.header.pointee.hash ?? hash
     }
 
@@ -224,7 +227,7 @@ extension PageStore {
         }
     }
 
-    /// Advances the tip to a batch whose page versions are already linked.
+    /// Advances the tip to a batch whose pages have already been added to the store as versions.
     func append(_ batch: PageBatch) {
         batches.append(batch)
         pending.clear(pageCount: batches.tip.pageCount)

@@ -6,6 +6,9 @@
 // is in memory or in the file. See PageStore+Invariants.swift.
 
 /// A database with versioned pages, in which one writer and many readers never wait for each other.
+///
+/// A batch is the page changes of one transaction. The leader seals a batch by assigning it a log index, and followers
+/// apply it. A reader pins a committed state, which keeps the page versions of that state available.
 public final class PageStore: @unchecked Sendable {
     // @unchecked Sendable: each field is immutable, guarded by `lock`, or confined to the writer thread.
     let files: PageFiles
@@ -18,7 +21,7 @@ public final class PageStore: @unchecked Sendable {
     private var shared: SharedPages
     /// Per-page state; growing the table requires the lock, and `PageSlot` documents the rules for each field.
     let table = PageTable()
-    /// The readers' pins and epochs; allocating, releasing and scanning slots requires the lock.
+    /// Each reader's pin and reclamation epoch; allocating, releasing and scanning slots requires the lock.
     let readers = ReaderSlots()
     /// The committed state as readers see it; unavailable until recovery is complete.
     let published = PublishedState()
@@ -28,9 +31,10 @@ public final class PageStore: @unchecked Sendable {
     var pending: PendingPages
     /// Called periodically on the writer thread while it reads or writes many pages; must not access the store.
     ///
-    /// After a restart, one statement or entry may load thousands of pages, at 1 to 2 ms each.
+    /// It lets the owner send heartbeats during a long operation: after a restart, one statement or entry may load
+    /// thousands of pages, at 1 to 2 ms each.
     public var whileLoading: () -> Void = {}
-    /// Like `whileLoading`, but called more often, for an owner that checks the clock; must not access the store.
+    /// Like `whileLoading`, but called more often, so that the owner can watch a deadline; must not access the store.
     ///
     /// It is called before each file read by the writer, while that read waits for the disk, and every few statements.
     public var whileBusy: (() -> Void)?
@@ -38,7 +42,9 @@ public final class PageStore: @unchecked Sendable {
     var buffer = EntryBuffer()
     /// Scratch space for a page that cannot be cached; writer thread only.
     let spare = SparePage()
-    /// The intent of an interrupted checkpoint, until redo has reached its index; writer thread only.
+    /// The log record of a checkpoint that a crash interrupted, until redo has reached its index; writer thread only.
+    ///
+    /// Redo is the replay of the log at startup, which restores the pages that the checkpoint may have torn.
     private(set) var recovery: CheckpointIntent?
 
     init(
@@ -62,7 +68,6 @@ public final class PageStore: @unchecked Sendable {
         return try body(&shared)
     }
 
-    /// Registers the store with SQLite as a VFS.
     func register() throws(StorageError) {
         vfs = try RegisteredVFS(store: self)
     }
@@ -111,7 +116,7 @@ public final class PageStore: @unchecked Sendable {
         }
     }
 
-    /// Bytes of page versions and retired buffers in memory, for back-pressure; any thread.
+    /// Bytes of page versions in memory, including unlinked ones that await reuse, for back-pressure; any thread.
     public var overlayBytes: Int { withLock { $0.buffers.versionBytes } }
 
     /// The part of `overlayBytes` that is unlinked but may still be accessed by a reader; any thread.
@@ -120,7 +125,7 @@ public final class PageStore: @unchecked Sendable {
     /// Bytes of the pages that the next checkpoint would write; any thread.
     public var dirtyBytes: Int { withLock { $0.dirty.count * PageLimits.pageBytes } }
 
-    /// The memory in page versions above which a reader of an old state must release its pin.
+    /// Once page versions take more bytes than this, readers of old states must release their pins.
     public var pinnedBytesMax: Int { options.pinnedBytesMax }
 
     /// Bytes of the pages that SQLite has written since the last `seal`; writer thread only.
@@ -146,7 +151,6 @@ public final class PageStore: @unchecked Sendable {
     }
 }
 
-/// A scratch buffer for one page.
 struct SparePage: ~Copyable {
     let bytes = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.pageBytes + 64, alignment: 64)

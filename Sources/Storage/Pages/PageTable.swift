@@ -1,4 +1,4 @@
-// PageTable.swift: maps each page to its version chain, its cached image, and its index and hash in the file.
+// PageTable.swift: maps each page to its in-memory versions, and to what is known about its image (bytes in the file).
 // Belongs here: a table that grows during lock-free lookups. Never here: page contents.
 // The table has two levels: a fixed directory, and blocks of slots that are never freed. It takes 40 bytes per page.
 
@@ -13,7 +13,7 @@ struct PageSlot: ~Copyable {
     let base = BaseImage()
     /// Whether the page is listed in `DirtyPages`; guarded by the store's lock.
     var isDirty = false
-    /// Whether the page is listed in `ResidualPages`; guarded by the store's lock.
+    /// Whether the page is listed in `ResidualPages` (kept only for older readers); guarded by the store's lock.
     var isResidual = false
 
     @inline(__always)
@@ -35,7 +35,7 @@ struct PageSlot: ~Copyable {
     }
 }
 
-/// What the database file must hold for one page.
+/// The log index and hash that one page should have in the database file.
 ///
 /// Invariants:
 /// - Once the store is open, the fields change only under its lock, so they are consistent while that lock is held.
@@ -54,7 +54,8 @@ struct BaseImage: ~Copyable {
     var hash: UInt64 { storedHash.load(ordering: .acquiring) }
     /// Whether an interrupted checkpoint may have torn the page in the file.
     ///
-    /// Cleared when redo passes that checkpoint or, for a page that it was to truncate, when the page is rewritten.
+    /// It is cleared when log replay at startup passes that checkpoint. If the checkpoint was to truncate the page, it
+    /// is cleared only when a later checkpoint writes the page again.
     var isSuspect: Bool { storedIsSuspect.load(ordering: .relaxed) }
     /// All fields together; read this under the store's lock.
     var fields: Fields { (index, hash, isSuspect) }

@@ -1,4 +1,4 @@
-// PendingPages.swift: which pages SQLite has written since the last batch was sealed.
+// PendingPages.swift: the pages that SQLite has written since the last batch was sealed (given its log index).
 // Belongs here: the page list and the batch encoded from it. Never here: page contents (PageStore+Write.swift).
 
 /// The writer's changes that have not yet been assigned a log index.
@@ -13,14 +13,14 @@ struct PendingPages {
     private(set) var encoded: PageBatch?
     /// The parts that precede `encoded`, if the batch is split into several entries.
     private(set) var earlierParts: [PageBatch] = []
-    /// The current writer generation; a connection opened in an earlier one is rejected (Pages.md, trap 11).
+    /// Incremented whenever the writer's SQLite cache becomes stale, so that a connection opened earlier can be
+    /// rejected (Pages.md, trap 11).
     private(set) var generation: UInt64 = 0
 
     init(pageCount: UInt32) {
         self.pageCount = pageCount
     }
 
-    /// Records that a page now has a pending version.
     mutating func add(_ page: UInt32) { pages.append(page) }
 
     mutating func wrote(_ page: UInt32) {
@@ -36,7 +36,6 @@ struct PendingPages {
         hasChanges = true
     }
 
-    /// Sorts the pages in ascending order, unless they already are.
     mutating func sort() {
         for position in pages.indices.dropFirst() where pages[position - 1] > pages[position] {
             return pages.sort()

@@ -5,7 +5,7 @@
 internal import DequeModule
 internal import Synchronization
 
-/// The state that new read transactions pin; unavailable until recovery is complete.
+/// The state that new read transactions pin, so that its page versions are kept; unavailable during recovery.
 struct PublishedState: ~Copyable {
     private let newest = Atomic<UnsafeMutablePointer<StoreState>?>(nil)
 
@@ -22,10 +22,11 @@ struct PublishedState: ~Copyable {
         return newest.exchange(node, ordering: .sequentiallyConsistent)
     }
 
-    /// Pins the published state in a reader's slot, which must have entered an epoch; nil if none is published.
+    /// Pins the published state in a reader's slot and returns it; nil if none is published.
     ///
-    /// The pin is stored before the state is loaded again. A concurrent collection therefore either sees the pin, or
-    /// has already published a newer state, in which case this loop retries.
+    /// Call after `ReaderSlots.enter`, which keeps the state from being freed while it is copied. The loop stores the
+    /// pin and then checks that the state is still the published one. The writer frees a state's page versions only
+    /// after publishing a newer state, so either the writer sees the pin, or the check fails and the loop retries.
     @inline(__always)
     func pin(in slot: UnsafeMutablePointer<ReaderSlot>) -> StoreState? {
         while let node = newest.load(ordering: .sequentiallyConsistent) {
@@ -47,12 +48,11 @@ struct RetiredStates: ~Copyable {
 
     var count: Int { states.count }
 
-    /// Takes ownership of a state that was replaced in `epoch`; epochs must not decrease.
+    /// Takes ownership of a state that was replaced in `epoch` (see `ReaderSlots`); epochs must not decrease.
     mutating func append(_ state: UnsafeMutablePointer<StoreState>, epoch: UInt64) {
         states.append((epoch, state))
     }
 
-    /// Frees the states that were replaced before `epoch`.
     mutating func free(before epoch: UInt64) {
         while let oldest = states.first, oldest.epoch < epoch {
             oldest.state.deallocate()

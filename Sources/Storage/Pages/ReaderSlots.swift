@@ -1,7 +1,9 @@
 // ReaderSlots.swift: each reader's pinned log index, and its epoch for epoch-based reclamation of buffers.
 // Belongs here: recording pins and epochs, finding the oldest. Never here: what is freed as a result.
+// A pin keeps the page versions of one state linked. An epoch keeps buffers from being reused after they are unlinked.
 // Invariant: a reader stores its epoch (sequentially consistent) before it accesses any buffer. The reclaimer unlinks
-// buffers, advances the epoch, then scans the slots. So a reader that the scan misses cannot reach those buffers.
+// buffers, advances the epoch, then scans the slots. If the scan misses a reader, that reader entered after the buffers
+// were unlinked, so it cannot reach them.
 
 internal import Synchronization
 
@@ -11,7 +13,7 @@ struct ReaderSlot: ~Copyable {
     let epoch = Atomic<UInt64>(ReaderSlot.idle)
     /// The log index of the state that the reader has pinned, or `idle`.
     let pin = Atomic<UInt64>(ReaderSlot.idle)
-    /// Guarded by the store's lock.
+    /// Whether the slot is allocated; guarded by the store's lock.
     var isTaken = false
     /// See `Connection.isOverdue`; only the owner's thread uses it.
     var isOverdue = false
@@ -75,9 +77,9 @@ struct ReaderSlots: ~Copyable {
     func enter(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.epoch.store(
             epoch.load(ordering: .acquiring), ordering: .sequentiallyConsistent)
-        // On some CPUs (LDAPR on ARM) later acquiring loads could overtake the store above; this load orders them. If
-        // the reclaimer missed the store, it had already advanced the epoch, so its unlinks are visible after this
-        // load. On x86 this is cheaper than a fence.
+        // On some CPUs (ARM with LDAPR), later acquiring loads could be reordered before the store above. This
+        // sequentially consistent load prevents that, and on x86 it is cheaper than a fence. If the reclaimer's scan
+        // missed the store, the epoch had already advanced, so after this load the thread sees the buffers as unlinked.
         _ = epoch.load(ordering: .sequentiallyConsistent)
     }
 
@@ -106,7 +108,9 @@ struct ReaderSlots: ~Copyable {
         return pins
     }
 
-    /// Starts a new epoch; buffers unlinked before the returned `oldest` can be freed (call under the store's lock).
+    /// Starts a new epoch, and returns it with the oldest epoch that a reader is still in; call under the store's lock.
+    ///
+    /// Buffers that were unlinked before the epoch `oldest` can be freed.
     func advance() -> (now: UInt64, oldest: UInt64) {
         let now = epoch.wrappingAdd(1, ordering: .sequentiallyConsistent).newValue
         var oldest = now

@@ -10,7 +10,7 @@ struct SharedPages: ~Copyable {
     /// Replaced published states that a reader may still be copying.
     var states = RetiredStates()
     var failures = StoreFailures()
-    /// The oldest index that a reader can have pinned; the versions of earlier states have been released.
+    /// The oldest log index at which a reader can still read; page versions that only earlier states need are released.
     private(set) var collectedIndex: UInt64 = 0
 
     init(state: StoreState, options: PageStoreOptions) {
@@ -20,7 +20,7 @@ struct SharedPages: ~Copyable {
 
     /// Releases superseded page versions that no reader needs.
     ///
-    /// - Parameter oldest: the oldest state that a reader has pinned.
+    /// - Parameter oldest: the oldest log index that a reader has pinned (is still reading).
     mutating func collect(
         _ batches: inout PageBatches, oldest: UInt64, _ table: borrowing PageTable
     ) {
@@ -28,8 +28,8 @@ struct SharedPages: ~Copyable {
         while let pages = batches.takeOldest(through: oldest) {
             for page in pages { buffers.retireBelow(table[page], oldest) }
         }
-        // Skip this during a checkpoint, which does it on completion. The file may not yet hold the versions marked
-        // `isInBase`, and the checkpoint relies on the old images staying linked.
+        // Do not release checkpointed versions while a checkpoint runs; it does that itself when it completes. Until
+        // then the file may lack the versions marked `isInBase`, and the old copies kept for readers must stay linked.
         if !file.isTaken, residual.shouldRetry(oldest: oldest) {
             releaseResidual(oldest: oldest, table)
         }
@@ -40,14 +40,14 @@ struct SharedPages: ~Copyable {
         residual.release(oldest: oldest, base: file.base, from: &buffers, table)
     }
 
-    /// Advances the epoch, and frees the retired buffers and states that no reader can still access.
+    /// Starts a new epoch (`ReaderSlots`), and frees the unlinked buffers and states that no reader can still access.
     mutating func reclaim(_ readers: borrowing ReaderSlots) {
         let (now, oldest) = readers.advance()
         buffers.reclaim(before: oldest, now: now)
         states.free(before: oldest)
     }
 
-    /// Returns a buffer for caching a page of the file, or nil if too many retired buffers are waiting for readers.
+    /// Returns a buffer for caching a page of the file; nil if slow readers keep too many evicted buffers from reuse.
     mutating func takeForImage(
         of page: UInt32, _ table: borrowing PageTable, _ readers: borrowing ReaderSlots
     ) -> Frame? {

@@ -1,4 +1,4 @@
-// SideFile.swift: for each page of the database file the index that last changed it, and its hash.
+// SideFile.swift: stores each database page's hash, and the index of the log entry that last changed the page.
 // Belongs here: encoding and offsets of entries. Never here: handling a hash mismatch.
 // Source of the layout: Docs.docc/Pages.md, "db.pages". The entry of page n is 16 bytes at offset (n - 1) * 16.
 
@@ -6,7 +6,9 @@
 final class SideFile: @unchecked Sendable {
     // @unchecked Sendable: written only while opening or by the single running checkpoint; see FileClaim.
     static let entryBytes = 16
-    /// Mixes the index into the stored hash, so that verifying the database hash also detects a corrupt index.
+    /// The factor with which `mix` folds a page's index into its stored hash.
+    ///
+    /// A corrupt index then yields a wrong page hash, which the check of the whole database's hash detects at startup.
     private static let indexFactor: UInt64 = 0x9FB2_1C65_1E98_DF25
     /// Mixes an index into a hash; applying it again restores the original hash.
     static func mix(_ hash: UInt64, _ index: UInt64) -> UInt64 { hash ^ index &* indexFactor }
@@ -51,7 +53,6 @@ final class SideFile: @unchecked Sendable {
         }
     }
 
-    /// Writes the entries of consecutive pages starting at `page`.
     func write(
         _ entries: [(index: UInt64, hash: UInt64)], from page: UInt32
     ) throws(StorageError) {

@@ -3,7 +3,7 @@
 
 /// Metadata of the key-value layer that can be read without running SQL.
 ///
-/// Every entry carries it, so all nodes have the same header at the same index.
+/// Every log entry carries this header, so all members have the same one at the same index.
 public struct StateHeader: Equatable, Sendable {
     /// Revision of the newest change.
     public var revision: Int64
@@ -27,7 +27,7 @@ public struct StateHeader: Equatable, Sendable {
 
     private static let formatShift: Int64 = 56
 
-    /// The third stored word: `spare` in the low 56 bits, and the format version minus one in the high byte.
+    /// The third 64-bit word of the stored header: `spare` in the low 56 bits, the format version minus one above it.
     var packedWord: Int64 {
         spare & (1 << Self.formatShift - 1) | Int64(format.version - 1) << Self.formatShift
     }
@@ -60,12 +60,12 @@ public struct StoreState: Equatable, Sendable {
 
 /// Configurable memory limits of the page store.
 public struct PageStoreOptions: Equatable, Sendable {
-    /// Bytes of clean pages that are kept in memory.
+    /// The size in bytes of the cache for pages of the database file.
     public var cacheBytes: Int
     /// The size of the writer's SQLite cache; a larger cache slows commits after page splits (Pages.md, trap 8).
     public var writerCacheBytes: Int
 
-    /// When page versions take more bytes than this, readers of old states must release their pins.
+    /// When page versions take more bytes than this, readers of old states must stop, so that versions can be freed.
     public var pinnedBytesMax = PageLimits.copiedOverlayBytesMax
 
     /// Creates options; the default cache holds 64 MiB.
@@ -92,7 +92,7 @@ public struct PageStoreStatistics: Equatable, Sendable {
     public var cacheBytes: Int
     /// Bytes of page buffers taken from the system, in use or free.
     public var allocatedBytes: Int
-    /// The smallest index that a reader has pinned, or the committed index if there is no pin.
+    /// The oldest log index at which a reader is reading, or the committed index if there is no reader.
     public var oldestPinnedIndex: UInt64
     /// Pages that the next checkpoint would write.
     public var dirtyPages: Int
