@@ -1,12 +1,13 @@
 // Coalescer.swift: decides when requests are coalesced into one message, and how long they may wait for that.
 // Belongs here: the rule. Never here: what is sent (Replica+Reads.swift).
-// Why: a peer message costs as much as twenty of the requests in it. When a response arrives, its clients are about to
-// send their next requests; sending immediately would split them into ever smaller groups.
+// Why: sending one peer message costs as much as twenty of the requests in it. Clients that get a response are about to
+// send their next requests. Sending each as soon as it arrives would split them into ever smaller groups.
 
 /// Decides whether requests should wait for others that are about to arrive.
 ///
-/// The parameter `begun` is the number of requests received since startup. The last group plus the requests since then
-/// approximate the number of clients, and the next group waits for three quarters of that number.
+/// A group is the requests that share one message, and `begun` counts all requests since startup. The size of the last
+/// group plus the requests that arrived since it was sent estimates the number of active clients. The next group waits
+/// until it has three quarters of that number.
 struct Coalescer {
     /// The value of `begun` when the last group was sent.
     private var covered = 0

@@ -8,12 +8,18 @@ internal import Raft
 
 /// The forwarded requests whose outcome has not been delivered yet.
 ///
+/// The client may never get the leader's response if the connection breaks or the leader changes. A request is
+/// *traceable* if this member can then learn from the committed log whether it was executed (Replica+Receipts.swift).
+/// After a broken connection this also takes a *fence*, a barrier request after which the leader refuses everything
+/// that this member sent earlier (Replica+Fence.swift). A *light* request is a small one (`ReplicaRequest.isLight`).
+///
 /// Invariants:
 /// - A request stays in the table from when it is sent until its outcome is known or can no longer be learned.
 /// - A request leaves the table once, and its sequence is never reused, so a late response matches nothing.
 /// - A write is handed back for resending only if the leader refused it, it was never sent, or the log lacks it.
-/// - A response is held until its index is applied locally, unless it renews a lease, which does not depend on local
-///   state. A "lease not found" response is held, so that the client cannot then read the lease's keys here.
+/// - A response is held until its index is applied locally, so that the client's next read here sees that state. Only a
+///   successful lease renewal is delivered at once. "Lease not found" is held, because the client could otherwise still
+///   read the lease's keys here.
 struct ForwardTable {
     /// The replica's next step after a response from the leader.
     enum Step {
@@ -27,14 +33,13 @@ struct ForwardTable {
         let request: ReplicaRequest
         let sequence: UInt64
         let leader: UInt64
-        /// Whether the log will show the request's outcome (Replica+Receipts.swift).
         var isTraceable: Bool
         /// Whether this is a light request that was sent although the flow-control window was full.
         let bypassesWindow: Bool
         /// Set once the leader's response may never come: the error for the client, and when it is due.
         var pendingFailure: (error: EtcdError, due: Tick)?
 
-        /// The bytes charged to the window; bypassing requests count as 0, or they could starve a large request.
+        /// The bytes charged to the flow-control window; 0 for a request that bypassed it, so large ones do not starve.
         var windowBytes: Int { bypassesWindow ? 0 : request.cost }
 
         /// When the client gets `pendingFailure`; a traceable request waits until it expires.
@@ -73,14 +78,14 @@ struct ForwardTable {
     private var pausedUntil = Tick(milliseconds: 0)
     /// The earliest time at which a request may have to be failed; nil if no request has a pending failure.
     private(set) var nextDeadline: Tick?
-    /// The members that, according to their latest connection, refuse requests from other terms.
+    /// The members that announced, on their latest connection, that they refuse requests sent in another term.
     private var termCheckers: [UInt64] = []
-    /// The log has decided all traceable requests of earlier terms.
+    /// Every traceable request that was sent before this term has been resolved from the log.
     private var settledTerm: UInt64 = 0
-    /// A fence that the leader has executed (Replica+Fence.swift), and when another may be sent.
+    /// The fence that the leader has executed and whose index is not applied here yet.
     private var fence: (sequence: UInt64, term: UInt64, index: UInt64)?
     private var nextFence = Tick(milliseconds: 0)
-    /// The newest read round, with its term, that was acknowledged to the leader.
+    /// The term and the round of read index confirmation that this member last acknowledged to the leader.
     private var lastReported = SenderState()
 
     /// The most light requests that may be in flight beyond the window.
@@ -105,9 +110,10 @@ struct ForwardTable {
         return count < ReplicaLimits.forwardedFramesMax
     }
 
-    /// Moves the requests that the window admits from the backlog into a frame for the target, except expired ones.
+    /// Moves the requests that the window admits from the backlog into one frame; returns expired ones separately.
     ///
-    /// - Parameter heard: the current term and its newest read round, which one request acknowledges, once.
+    /// - Parameter heard: the current term and the newest read index round that the leader has announced. If that round
+    ///   is not acknowledged yet, the frame's first request carries the acknowledgment.
     mutating func takeFrame(
         from backlog: inout RequestQueue, heard: SenderState, now: Tick
     ) -> (frame: [ForwardedRequest], expired: [ReplicaRequest]) {
@@ -154,7 +160,7 @@ struct ForwardTable {
         let reserve =
             isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
-        // A large request needs at most half of the window; otherwise smaller requests could overtake it forever.
+        // Count a large request as at most half a window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow
                 ? bypassCount < Self.bypassMax
@@ -239,7 +245,7 @@ struct ForwardTable {
 
     /// Matches the leader's response with its request; returns nil if there is nothing to do yet.
     ///
-    /// - Parameter heldBytesMax: the size of held responses above which a large one is replaced with an error.
+    /// - Parameter heldBytesMax: once the held responses exceed this size, a large new one is replaced with an error.
     mutating func receive(
         _ response: ForwardedResponse, term: Term, applied: UInt64, heldBytesMax: Int, now: Tick
     ) -> Step? {
@@ -254,15 +260,15 @@ struct ForwardTable {
             if ServerBug.answerDropped.isPlanted, response.sequence % 50 == 0 { return nil }
         #endif
         if request.isFence {
-            // Keep the first fence, so that a lagging member does not wait for ever newer ones.
+            // Keep the pending fence: if each newer one replaced it, a lagging member might never reach its index.
             if fence == nil, case .message = response.content {
                 fence = (response.sequence, request.sent.term, response.index)
             }
             return .resendFenced
         }
         if case .notTaken = response.content { return .requeueRefused(request) }
-        // The request's term proved leadership only at the time of sending. If the term has changed since, the next
-        // leader may have revoked the lease before this response arrived, so ask that leader.
+        // A lease query bypasses the log, so its response is valid only for the term in which it was sent. If the term
+        // has changed since, the new leader may already have revoked the lease, so ask that leader.
         guard !request.body.kind.isLeaseQuery || request.sent.term == term.rawValue else {
             return .requeue(request)
         }
@@ -293,7 +299,7 @@ struct ForwardTable {
         update { if $0.leader == member { $0.pendingFailure = (.timeoutConnectionLost, now) } }
     }
 
-    /// Returns whether requests of a term need a fence now; if so, the next fence is not due before `end`.
+    /// Returns whether lost requests of `term` call for a fence now; if so, no further fence is due before `end`.
     mutating func beginFence(in term: UInt64, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFence,
             sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
@@ -302,7 +308,9 @@ struct ForwardTable {
         return true
     }
 
-    /// Takes the lost requests that preceded a fence, once its index is applied; they are known to have had no effect.
+    /// Takes the lost requests that were sent before the fence, once the fence's index is applied.
+    ///
+    /// The log up to that index does not contain them, and the leader now refuses them, so they are safe to resend.
     mutating func takeFenced(applied: UInt64) -> [ReplicaRequest] {
         guard let (sequence, term, index) = fence, index <= applied else { return [] }
         fence = nil
@@ -311,7 +319,7 @@ struct ForwardTable {
 
     /// Records that the log will not show the outcome of the matching requests.
     mutating func markUntraceable(where isLost: (ReplicaRequest) -> Bool) {
-        // While the leader has an older release, this is called for every entry.
+        // A fast path: if the leader runs an older release, nothing is traceable and this is called for every entry.
         guard traceableCount > 0 else { return }
         update { if isLost($0.request) { $0.isTraceable = false } }
     }
@@ -320,7 +328,9 @@ struct ForwardTable {
         update(sequence) { $0.isTraceable = false }
     }
 
-    /// Takes the traceable requests of earlier terms, once an entry of `term` is applied; they had no effect.
+    /// Takes the traceable requests of earlier terms; call it once an entry of `term` is applied.
+    ///
+    /// No later entry can contain these requests, and no applied entry did, so they had no effect.
     mutating func takeUnexecuted(before term: UInt64) -> [ReplicaRequest] {
         guard term > settledTerm else { return [] }
         settledTerm = term
@@ -383,7 +393,6 @@ struct ForwardTable {
         target.byteCount -= found.windowBytes
     }
 
-    /// Holds a response until its index is applied locally.
     mutating func hold(_ response: ForwardedResponse, to request: ReplicaRequest) {
         let held = HeldResponse(response: response, request: request)
         heldBytes += held.cost
@@ -422,7 +431,7 @@ struct ForwardTable {
     }
 }
 
-/// Sequence numbers that differ between the starts of a member.
+/// Number ranges that differ each time a member starts, so that no number from before a restart is reused.
 enum StartNumber {
     /// Returns the first of 2^32 numbers for one start; similar seeds give distant ranges.
     static func first(seed: UInt64) -> UInt64 {

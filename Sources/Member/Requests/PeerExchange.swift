@@ -11,18 +11,22 @@ package struct ForwardedRequest: Sendable {
     /// The body as the client sent it; see `ReplicaRequest.encoded`.
     var encoded: [UInt8] = []
     var principal = Principal.anonymous
-    /// As classified by the member that received the request from its client.
+    /// The flags of the same names in `ReplicaRequest`, as set by the forwarding member.
     var isLightlyLoaded = false
     var isFence = false
     var isRetry = false
     var isBurst = false
-    /// Whether the request may be resent in a later term, and so must reach only a process that checks its term.
+    /// Whether the request may go only to a peer that refuses requests sent in another term.
+    ///
+    /// The sender may resend it in a later term. A peer without that check could then execute it a second time.
     package var needsTermCheck = false
     /// The sender's term, and the newest read round that it has seen but not yet acknowledged.
     var sent = SenderState()
 }
 
 /// The sender's Raft term and read round at the time of sending; zero means unknown or nothing to report.
+///
+/// In a read round, the leader confirms with a quorum that it still leads, so that it can serve linearizable reads.
 package struct SenderState: Hashable, Sendable {
     var term: UInt64 = 0
     var round: UInt64 = 0

@@ -1,6 +1,7 @@
 // ReadRequests.swift: reads that wait for a read index, and then for that index to be applied.
 // Belongs here: the waiters of each round. Never here: sending requests (Replica+Reads.swift), Raft's own rounds.
-// Source: thesis §6.4; Rules.md G7. Invariant: a read joins only a context that was created after the read arrived.
+// Source: thesis §6.4; Rules.md G7. A round is one read index request, shared by many reads and identified by its
+// context. Invariant: a read joins only a round that began after the read arrived.
 
 internal import Etcd
 internal import Raft
@@ -9,7 +10,7 @@ internal import Raft
 enum ReadWaiter {
     /// A caller that wants to read the published state.
     case reader(RequestOrigin)
-    /// A response that requires confirmed leadership and the entries up to an index; invalid once leadership is lost.
+    /// A response that waits until leadership is confirmed and index `after` is applied; void if leadership is lost.
     case response(ProposedBatch.Response, after: UInt64)
 
     /// The caller to notify on failure.
@@ -46,7 +47,7 @@ struct ReadRequests {
     private(set) var coalescer = Coalescer()
     /// When another member last requested a read index.
     private var lastPeerRequest = Tick(milliseconds: 0)
-    /// When a leader's own reads stop waiting to be confirmed by peers' read index requests.
+    /// When a leader stops waiting for peers' requests to confirm its leadership, and sends heartbeats instead.
     private(set) var peerWaitDeadline: Tick?
     /// After such a wait times out, reads do not wait for peer requests again until this time.
     private var peerWaitDisabledUntil = Tick(milliseconds: 0)
@@ -78,9 +79,10 @@ struct ReadRequests {
 
     mutating func notePeerRequest(now: Tick) { lastPeerRequest = now }
 
-    /// Returns whether peers request read indexes so often that their next requests can confirm the leader's own reads.
+    /// Returns whether a leader should wait for its peers' requests, rather than heartbeats, to confirm its leadership.
     ///
-    /// Small groups never wait: their heartbeats cost little, so only latency matters.
+    /// That pays off only while peers send requests often. A small group of reads never waits: at such a low load,
+    /// heartbeats cost little and only latency matters.
     func mayWaitForPeerRequests(now: Tick) -> Bool {
         coalescer.last >= ReplicaLimits.coalescingMin && now >= peerWaitDisabledUntil
             && now.since(lastPeerRequest) <= ReplicaLimits.peerRequestWaitMilliseconds

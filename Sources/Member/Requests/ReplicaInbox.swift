@@ -18,7 +18,7 @@ package final class ReplicaInbox: @unchecked Sendable {
     private var isTurning = false
     /// Which requests do not wake the replica.
     private var coalescing = CoalescedRequests.nothing
-    /// How many of `notifications` only report a finished save.
+    /// How many of `notifications` only report that a log write has become durable (a save).
     private var savedCount = 0
     /// Whether a finished save wakes the replica.
     private var awaitsSaves = true
@@ -109,10 +109,10 @@ package final class ReplicaInbox: @unchecked Sendable {
 
     /// Ends a turn; returns true if another turn must follow immediately.
     ///
-    /// The parameters also apply to input that arrived during the turn.
+    /// The parameters decide which input does not need a turn, whether it arrived during this turn or arrives later.
     ///
     /// - Parameters:
-    ///   - coalescing: the requests that may wait for a notification that the caller knows will come.
+    ///   - coalescing: the kinds of requests that need not wake the replica, because an expected event will wake it.
     ///   - awaitsSaves: whether a finished save needs a turn; if not, it is processed with the next input.
     package func endTurn(coalescing: CoalescedRequests, awaitsSaves: Bool) -> Bool {
         monitor.lock()

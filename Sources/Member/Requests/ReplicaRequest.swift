@@ -44,7 +44,7 @@ package struct ReplicaRequest: Sendable {
     let principal: Principal
     /// When the request times out; it is dropped if it is still queued then.
     package var expires = Tick(milliseconds: .max)
-    /// Whether its connection has little else waiting, so it may use `ReplicaLimits.lightLoadRequestsReserve`.
+    /// Whether few other requests of its client connection are waiting, so it may use reserved queue capacity.
     package var isLightlyLoaded = false
     /// Whether many earlier requests of its connection were waiting when it arrived.
     package var isBurst = false
@@ -54,10 +54,10 @@ package struct ReplicaRequest: Sendable {
     let encoded: [UInt8]
     /// The forwarding member's term and read round when it sent the request.
     var sent = SenderState()
-    /// Whether this is a fence, which only makes the leader refuse the sender's earlier requests (Replica+Fence.swift).
+    /// Whether this is a fence: a barrier that makes the leader refuse the sender's earlier forwarded requests.
     var isFence = false
 
-    /// Whether a leader failed while it had this request, which may have been the cause.
+    /// Whether the request is being resent after a leader failed while handling it, possibly because of it.
     var isRetry = false
     /// The bytes of memory that the request uses while it is queued.
     package let cost: Int
@@ -91,14 +91,14 @@ package struct ReplicaRequest: Sendable {
         case alarm(AlarmRequest)
         /// Transfers leadership to the given member; only the leader accepts this request (M9).
         case moveLeader(to: UInt64)
-        /// The nonce distinguishes members that are added with the same URLs (G17, G18).
+        /// Adds a member; the nonce gives different ids to members that are added with the same URLs (G17, G18).
         case memberAdd(MemberAddRequest, nonce: UInt64)
         case memberRemove(MemberRemoveRequest)
         case memberUpdate(MemberUpdateRequest)
         case memberPromote(MemberPromoteRequest)
         /// Publishes the name and client URLs of a member that has started (K9).
         case publishMember(PublishMemberRequest)
-        /// A member that lost its disk wants a fresh identity.
+        /// Replaces a member that lost its disk with a member that has a new id.
         case memberReplace(MemberReplaceRequest, nonce: UInt64)
         /// Sets the desired cluster size.
         case declareMembers(DeclareMembersRequest)
@@ -110,7 +110,7 @@ package struct ReplicaRequest: Sendable {
         case v2(V2Command)
         /// Asks for the cluster's format version, or changes it.
         case format(FormatRequest)
-        /// Reads or changes the cluster's record of its archive.
+        /// Reads or changes the cluster's record of its backup archive.
         case archive(ArchiveRequest)
         /// Starts online defragmentation on the leader; no caller waits for it to finish.
         case defragment

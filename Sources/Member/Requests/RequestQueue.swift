@@ -1,8 +1,8 @@
 // RequestQueue.swift: the queue of waiting requests, and its admission control.
 // Belongs here: ordering, byte accounting, admission. Never here: executing requests.
-// Source: Rules.md G14; Architecture.md, "The write path", 3. Requests that keep an overloaded cluster working
-// (keepalives, clearing alarms, membership changes) have reserved capacity. So do lightly loaded connections, so that
-// one client that fills the queue cannot shut out the rest.
+// Source: Rules.md G14; Architecture.md, "The write path", 3. High-priority requests, which keep an overloaded cluster
+// working (keepalives, clearing alarms, membership changes), have reserved capacity. So do lightly loaded connections,
+// those with few requests waiting, so that one client that fills the queue cannot shut out the rest.
 
 package import Etcd
 internal import Calls
@@ -16,7 +16,7 @@ package enum Admission {
         var countMax = ReplicaLimits.queuedRequestsMax
         var bytesMax = ReplicaLimits.queuedBytesMax
         if request.body.kind.isHighPriority {
-            // A flood of keepalives must leave slots for other clients' keepalives, and for lightly loaded connections.
+            // Bursts get only part of the reserve, so one client's flood of keepalives leaves slots for other clients.
             countMax +=
                 request.isBurst
                 ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.highPriorityRequestsReserve
@@ -36,7 +36,7 @@ extension ConnectionLoad {
             && byteCount < ReplicaLimits.lightLoadBytesMax
     }
 
-    /// Whether the next request of the connection is part of a burst.
+    /// Whether the connection has so many requests waiting that its next one counts as part of a burst.
     package var isBurst: Bool { requestCount >= ReplicaLimits.burstRequestsMin }
 
     /// Whether the connection's next keepalive is part of a burst.
@@ -47,7 +47,7 @@ extension ReplicaRequest {
     /// Whether the request is small, touches single keys only, and comes from a connection with little else waiting.
     var isLight: Bool { !isBurst && isSmall }
 
-    /// Whether the request would be light outside a burst.
+    /// Whether the request meets all conditions of `isLight`, except that it may be part of a burst.
     fileprivate var isSmall: Bool {
         guard isLightlyLoaded, byteCount <= ClientMemory.smallBytesMax else { return false }
         switch body {
@@ -107,7 +107,7 @@ struct RequestQueue {
     private(set) var retainedBytes = 0
     /// The number of requests from this member's own clients.
     private(set) var callCount = 0
-    /// The requests that follow the light ones in the next `promote`.
+    /// Which requests the next `promote` moves forward, in addition to the light ones.
     private var favored = Favored.isolated
 
     static let retainedBytesMax = 1 << 20
@@ -134,7 +134,7 @@ struct RequestQueue {
         for request in requests { append(request) }
     }
 
-    /// Adopts an array without copying it; the queue must be empty.
+    /// Takes an array as the queue's contents without copying it; the queue must be empty.
     mutating func fill(with requests: [ReplicaRequest]) {
         precondition(isEmpty, "\(count) requests wait already")
         (items, start, retainedBytes) = (requests, 0, 0)
@@ -168,7 +168,6 @@ struct RequestQueue {
         return (take(end - start), bytes)
     }
 
-    /// Inserts requests at the front.
     mutating func putBack(_ requests: ArraySlice<ReplicaRequest>) {
         guard !requests.isEmpty else { return }
         for request in requests { note(request) }
@@ -182,9 +181,9 @@ struct RequestQueue {
         return all
     }
 
-    /// The kinds of requests that take turns after the light ones, so that no kind starves another.
+    /// The requests that `promote` moves forward besides the light ones; the cases rotate, so that no kind starves.
     private enum Favored {
-        /// The oldest high-priority request, or else the oldest outside a burst; then the small requests of bursts.
+        /// One request (the first high-priority one, or else the first outside a burst), then the small ones of bursts.
         case isolated
         /// The small requests of bursts.
         case small
@@ -200,14 +199,16 @@ struct RequestQueue {
         }
     }
 
-    /// Reorders the queue after a heavy batch, so that other clients wait for one such batch and not for all.
+    /// Reorders the queue after an expensive batch, so that cheap requests do not wait behind all the expensive ones.
     ///
     /// Light requests move to the front, followed by the `Favored` ones.
     ///
-    /// - Parameter afterOnlyLight: whether light requests filled that batch; then the favored ones go before them.
+    /// - Parameter afterOnlyLight: whether that batch had only light requests. If so, the favored requests go first, or
+    ///   a steady stream of light requests would starve them.
     mutating func promote(afterOnlyLight: Bool = false) {
         defer { favored = favored.next }
-        // Nothing moves across a fence, because the leader refuses the sender's earlier requests after executing it.
+        // No request may move across a fence. A fence is a barrier from a follower: after executing it, the leader
+        // refuses the requests that this follower sent earlier.
         let movable = items[start...].prefix { !$0.isFence }
         let light = movable.filter(\.isLight)
         var promoted: [ReplicaRequest] = []
@@ -238,9 +239,9 @@ struct RequestQueue {
             movable.indices, with: (afterOnlyLight ? promoted + light : light + promoted) + rest)
     }
 
-    /// Takes the requests whose clients have timed out, which could otherwise occupy a leader for hours.
+    /// Takes the requests whose clients have timed out; executing them all could keep a leader busy for hours.
     ///
-    /// - Parameter deadline: for forwarded requests, which arrive without one.
+    /// - Parameter deadline: the latest expiry of any remaining request; forwarded requests arrive without an expiry.
     mutating func takeExpired(now: Tick, deadline: Tick) -> [ReplicaRequest] {
         items.removeFirst(start)
         for index in items.indices { items[index].expires = min(items[index].expires, deadline) }

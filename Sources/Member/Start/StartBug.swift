@@ -1,6 +1,6 @@
 // StartBug.swift: planted bugs in the startup decision.
 // Belongs here: their names, and the evidence that each ignores. Never here: the decision (StartDecision.swift).
-// They show only after files are lost, which no scenario does; StartAccidentTests.swift detects them.
+// These bugs show only after files are lost, which StartAccidentTests.swift tests but no simulator scenario does.
 
 #if SIMULATION
     /// A planted bug that makes the startup decision ignore one kind of evidence.
@@ -11,7 +11,7 @@
         case missingIdentityIgnored
         /// A store that a peer has shown to be outdated is served again.
         case supersessionForgotten
-        /// A member that its peers have refused bootstraps once they are down.
+        /// A member that its peers have refused forgets this, and bootstraps a new cluster once they are down.
         case refusalForgotten
 
         /// The bug planted in the current test's worlds; task-local, so that other tests in the process are unaffected.

@@ -1,11 +1,11 @@
 // StartDecision.swift: the startup decision, as a pure function of the disk, the flags and the peers' responses.
 // Belongs here: the decision. Never here: reading files, querying peers, error messages.
 // The overriding rule: never serve an empty or older store while there is any evidence of newer data.
-// Source: the table in Troubleshooting.md, which StartDecisionTests.swift compares with this for every input.
+// Source: the table in Troubleshooting.md. StartDecisionTests.swift compares it with this code for every input.
 
 /// Why a member does not start.
 package enum StartRefusal: Equatable, Sendable {
-    /// Martlet's own files are incomplete or ambiguous, or record that a peer has contradicted them.
+    /// Martlet's own files are incomplete or ambiguous, or they record that peers rejected this member or its data.
     case store(StoreFinding)
     /// etcd's files are incomplete or ambiguous.
     case etcd(EtcdFinding)
@@ -23,7 +23,7 @@ package enum StartDecision: Equatable, Sendable {
     case migrate
     /// Queries the peers and decides again, because there is no local data to serve.
     case askPeers
-    /// Becomes an initial member, which votes only once `BootstrapVerdict` allows it.
+    /// Starts as an initial member of a new cluster; it votes only after the other initial members' responses allow it.
     case bootstrap
     /// Joins under the id of a member that was added but has never started.
     case join
@@ -55,10 +55,11 @@ package enum StartDecision: Equatable, Sendable {
     private static func withoutStore(_ facts: StartFacts) -> StartDecision {
         switch facts.etcd {
         case .complete, .migrated:
-            // etcd's files are older than the deleted store that was migrated from them.
+            // If the migrated store was deleted, migrating etcd's old files again would lose every write made since.
             facts.store == .deleted ? .refuse(.store(.deleted)) : .migrate
         case .databaseMissing, .walMissing, .twoWALs: .refuse(.etcd(facts.etcd))
-        // Discovery searches for the running cluster, and the member decides again with the resulting flags.
+        // Peers refused this member as an initial member, so a cluster exists. Discovery finds that cluster, and the
+        // decision is then made again with the flags that discovery produces.
         case _ where facts.store == .refused && facts.source != .flags: .askPeers
         case .strayWAL where !facts.joins: .refuse(.etcd(.strayWAL))
         case .none, .unused, .strayWAL:
@@ -66,7 +67,9 @@ package enum StartDecision: Equatable, Sendable {
         }
     }
 
-    /// Bootstrapping needs a clean disk; joining is safe whatever was lost, because a quorum then supplies the data.
+    /// Decides for a member that has no usable data.
+    ///
+    /// It may bootstrap only if the disk shows no earlier store. Joining is always safe: the cluster supplies the data.
     private static func withoutData(_ facts: StartFacts) -> StartDecision {
         guard facts.joins || facts.store == .none else { return .refuse(.store(facts.store)) }
         return switch (facts.peers, facts.joins) {

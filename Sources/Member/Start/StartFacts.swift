@@ -7,13 +7,13 @@ package enum StoreFinding: CaseIterable, Sendable {
     case none
     /// An identity and a log.
     case member
-    /// A store, with a record that a peer has shown it not to belong to the running cluster.
+    /// A store, and a marker that a peer has shown that its data does not match the running cluster.
     case superseded
-    /// A peer contradicts this migrated store, but may itself be outdated after a rollback or a restore.
+    /// Like `superseded`, but the store was migrated, so the peer may be the outdated side after a rollback or restore.
     case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused
-    /// No store, but the guard file or old files beside it show that there was one.
+    /// No store, but traces of one: the file that keeps etcd from starting here, or leftovers of a migration.
     case deleted
     /// No store yet, but the record of a migration that has begun.
     case migrating
@@ -54,11 +54,11 @@ package enum PeerFinding: CaseIterable, Sendable {
     case notAsked
     /// No peer responds, or the peers that respond have no data either.
     case silent
-    /// This member has never started, and the leader says so.
+    /// The leader reports that this member has never started.
     case unstarted
-    /// This member has never started according to a follower, whose tables may be old.
+    /// A follower reports that this member has never started, but the follower's data may be stale.
     case unconfirmed
-    /// This member has started, or may have voted as an initial member: its data is lost.
+    /// This member has started before, or may have voted as an initial member, so it must have lost its data.
     case started
     /// This member's id was removed.
     case removed
@@ -74,7 +74,7 @@ package enum MemberSource: CaseIterable, Sendable {
     case flags
     /// From a discovery service, DNS, or automatic membership.
     case discovery
-    /// From the files of k8s-dqlite, which are also the source of a migration there.
+    /// From the files of k8s-dqlite, whose data is also what a migration imports.
     case k8sDqlite
 }
 

@@ -18,7 +18,6 @@ enum NoSpaceCause: CaseIterable {
     }
 }
 
-/// The alarms as stored, with their causes.
 struct AlarmRegistry {
     private let table: AlarmTable
     private let meta: MetaTable
@@ -63,7 +62,7 @@ struct AlarmRegistry {
     /// Raises NOSPACE for this member and records the cause, replacing a former leader's alarm with the same cause.
     mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         try clearNoSpace(cause)
-        // Record no cause for an alarm that an operator raised, so that only an operator can clear it.
+        // If this member's alarm exists without a cause, an operator raised it. Record none, so that it stays raised.
         let row = AlarmRow(member: own, kind: AlarmType.noSpace.rawValue)
         if rows.contains(row) {
             guard try !causes(of: own).isEmpty else { return }

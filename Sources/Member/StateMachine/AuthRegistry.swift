@@ -11,9 +11,9 @@ struct AuthRegistry {
     private let table: AuthTable
     /// The tables' contents in memory.
     private(set) var state: AuthState
-    /// By lease, a grant known to cover all of its keys, so that attaching another key need not reread them all.
+    /// For each lease, a grant (one user's permissions) that is known to allow writing all of the lease's keys.
     ///
-    /// Never iterated; cleared on every change of the auth tables.
+    /// It saves rereading those keys for each permission check. Never iterated; cleared when the auth tables change.
     private var grants: [Int64: AuthState.Grant] = [:]
     #if SIMULATION
         /// The state when the open batch began.
@@ -43,7 +43,7 @@ struct AuthRegistry {
 
     // MARK: keys of leases
 
-    /// Whether a grant is known to cover every key of a lease.
+    /// Returns whether the grant is cached as allowing writes to every key of the lease.
     func covers(_ lease: Int64, _ grant: AuthState.Grant) -> Bool { grants[lease] === grant }
 
     mutating func note(_ grant: AuthState.Grant, covering lease: Int64) { grants[lease] = grant }

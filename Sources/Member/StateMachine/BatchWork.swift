@@ -1,4 +1,4 @@
-// BatchWork.swift: estimates the duration of the open batch, in units of key changes.
+// BatchWork.swift: estimates how long the executing batch has run, in units of the time that one key change takes.
 // Belongs here: the estimate, and when heartbeats are due. Never here: sending them (Executor).
 // Source: Architecture.md, "The write path", 4: changes, reads and responses all count toward a batch's limit.
 
@@ -11,9 +11,9 @@ struct BatchWork {
         var pageLoads = 0
     }
 
-    /// Changes of keys; deletions of long keys count several times.
+    /// The number of key changes; the deletion of a long key counts as several.
     private(set) var changeCount = 0
-    /// Bytes of responses, and of stored values that were written again.
+    /// Bytes of responses, plus bytes of stored values that puts with `ignoreValue` copied.
     private(set) var responseBytes = 0
     /// The counters when the batch began.
     private var before = ReadCounters()

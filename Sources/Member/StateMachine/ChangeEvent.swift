@@ -25,7 +25,7 @@ package struct ChangeEvent: Sendable {
 package final class EventBatch: Sendable {
     /// In order of their revisions.
     package let events: [ChangeEvent]
-    /// The store's revision once these are published.
+    /// The store's revision after these events.
     package let revision: Int64
     package let byteCount: Int
 

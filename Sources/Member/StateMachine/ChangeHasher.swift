@@ -12,7 +12,7 @@ package final class ChangeHasher {
 
     package init() {}
 
-    /// Adds one change; the value of a deletion does not matter.
+    /// Adds one change to the checksum; `value` is ignored for a deletion.
     package func add(
         _ checksum: inout RunningChecksum, _ key: UnsafeRawBufferPointer, _ change: KeyRecord,
         _ value: UnsafeRawBufferPointer

@@ -1,6 +1,7 @@
 // Executor+Access.swift: authorizes a request against the tip on which it will execute.
 // Belongs here: applying a method's access requirement. Never here: the requirements (Auth/AccessTable.swift).
-// Source: Rules.md A5-A9: etcd checks when it applies, against the auth revision the request was admitted with.
+// Source: Rules.md A5-A9. As in etcd, permissions are checked at execution, using the auth revision that the request
+// got on arrival.
 
 package import Etcd
 internal import Storage
@@ -22,7 +23,7 @@ extension Executor {
         switch method.access.requirement {
         case .nothing: return
         case .user: _ = try refusing { () throws(EtcdError) in try auth.checkUser(caller) }
-        // Reads of a caller's own user or roles are served elsewhere, so here `rootOrOwn` also requires root.
+        // `rootOrOwn` also lets callers read their own user or roles, but such reads never reach the executor.
         case .root, .rootOrOwn:
             try refusing { () throws(EtcdError) in try auth.checkRoot(caller) }
         case .alarm: try authorizeAlarm(body, caller)
@@ -65,14 +66,14 @@ extension Executor {
         case .leaseKeepAlive(let request): try checkWritableKeys(ofLease: request.id, access)
         case .leaseTimeToLive(let request):
             if request.keys { try checkReadableKeys(ofLease: request.id, access) }
-        // The member that received the request has checked the keys of all leases; see `authorizeLeaseList`.
+        // Checked before this point, by the member that received the request or by `authorizeLeaseList`.
         case .leaseLeases: break
         // No other request has the `keys` requirement.
         default: throw .refused(.permissionDenied)
         }
     }
 
-    /// Refuses the lease list to a caller that may not read every key attached to a lease.
+    /// Refuses to list the leases unless the caller may read every key that is attached to any lease.
     ///
     /// Used for forwarded requests, because members of older releases leave this check to the leader.
     func authorizeLeaseList(by principal: Principal) throws(RequestFailure) {
@@ -96,7 +97,7 @@ extension Executor {
         try eachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.read(bounds) }
     }
 
-    /// Checks every key that is attached to a lease.
+    /// Calls `check` for every key that is attached to a lease, and refuses the request at the first error.
     package func eachKey(
         ofLease id: Int64, _ check: (KeyBounds) throws(EtcdError) -> Void
     ) throws(RequestFailure) {

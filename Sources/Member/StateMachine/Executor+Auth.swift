@@ -1,4 +1,4 @@
-// Executor+Auth.swift: users, roles, permissions and logins, as rows.
+// Executor+Auth.swift: executes changes of users, roles, permissions and logins.
 // Belongs here: each change's checks and writes. Never here: authorization (Executor+Access.swift), password hashing.
 // Source: Rules.md A1-A3, A10-A12, A14. Nothing is written before the last check.
 
@@ -6,7 +6,6 @@ internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Executes a change of the auth tables.
     func change(_ command: AuthCommand) throws(RequestFailure) -> [UInt8] {
         switch command {
         case .enable: try enableAuth()
@@ -35,7 +34,7 @@ extension Executor {
         guard !auth.isEnabled else { return }
         guard let root = auth.user(AuthState.root) else { throw .refused(.rootUserNotFound) }
         guard root.roles.contains(AuthState.root) else { throw .refused(.rootRoleNotGranted) }
-        // Any client may enable v3 auth, and v3's root would then bypass v2 auth on every v2 key.
+        // Refuse while API v2 auth is on: any client could enable v3 auth and then, as v3's root, access every v2 key.
         guard try !storing({ () throws(StorageError) in try v2.isAuthEnabled() }) else {
             throw .refused(.v2AuthEnabled)
         }
@@ -126,7 +125,6 @@ extension Executor {
         guard let given = request.permission else { throw .refused(.permissionNotGiven) }
         guard given.namesKeys else { throw .refused(.invalidAuthManagement) }
         let row = try role(request.role.utf8Bytes)
-        // An unknown permission type has no defined meaning.
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
             throw .refused(.invalidAuthManagement)
         }
@@ -182,7 +180,7 @@ extension Executor {
 
     // MARK: reading and writing
 
-    /// Refuses a change that adds more than the smallest member has memory for.
+    /// Refuses a change that would grow the auth tables beyond the budget of the member with the least memory.
     private func admitAuth(_ addedBytes: Int) throws(RequestFailure) {
         guard addedBytes > 0, auth.byteCount + addedBytes > batch.budget.authBytes else { return }
         throw .refused(.tooManyRequests)

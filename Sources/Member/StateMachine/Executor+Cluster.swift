@@ -21,8 +21,8 @@ extension Executor {
         try refuseUsedID(id)
         try refuseUsedURLs(request.peerURLs, except: nil)
         if request.isLearner { try refuseTooManyLearners(members) }
-        // A new member starts without a vote: otherwise its vote could be needed to commit its own addition, and it
-        // can't start before that is committed (K4).
+        // A new member starts without a vote (K4). It cannot start until its addition is committed, so if that commit
+        // needed its vote, the cluster would deadlock.
         try write(
             MemberRow(
                 id: id, name: "", peerURLs: request.peerURLs, clientURLs: [],
@@ -66,8 +66,8 @@ extension Executor {
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
         var row = try member(request.id)
         guard row.isLearner else { throw .refused(.memberNotLearner) }
-        // A member must publish its client URLs before it votes, because `BootstrapPlan` uses them to distinguish a
-        // voter that lost its disk from a member that never started.
+        // A member must publish its client URLs before it may vote. `BootstrapPlan` takes a member without client URLs
+        // for one that never started, and would let a voter that lost its disk start again under its old id.
         guard clusterView().isCaughtUp(row.id), !row.clientURLs.isEmpty else {
             throw .refused(.learnerNotReady)
         }
@@ -180,7 +180,7 @@ extension Executor {
 }
 
 extension WireMember {
-    /// Converts a stored member for clients; a joining member appears as the voter that they asked for.
+    /// Converts a stored member for clients; a `joining` member is shown as a voter, although it cannot vote yet.
     package init(_ row: MemberRow) {
         self = .with {
             ($0.id, $0.name, $0.isLearner) = (row.id, row.name, row.role == .learner)

@@ -11,7 +11,7 @@ struct DeletionChunk {
     private(set) var keys: [(key: Bytes, record: KeyRecord)] = []
     private var byteCount = 0
 
-    /// Whether more keys may follow these.
+    /// Whether the chunk has reached its size limit, so that the range may have more keys.
     var isFull: Bool { keys.count >= 1000 || hasLongKeys }
     var hasLongKeys: Bool { byteCount >= 256 << 10 }
 
@@ -55,7 +55,7 @@ extension Executor {
             }
             count += chunk.keys.count
             guard chunk.isFull else { break }
-            // The last key has a tombstone by now, which the cursor skips.
+            // Continue from the last key itself: it is deleted by now, so the cursor skips it.
             chunk = try firstKeys(in: KeyBounds(start: last, end: request.bounds.end))
         }
         batch.countDeletions()
@@ -91,8 +91,8 @@ extension Executor {
         _ request: DeleteRangeRequest, startingWith chunk: DeletionChunk, keysMax: Int,
         responseBytesSoFar: Int
     ) throws(RequestFailure) {
-        // All writes wait for this check, and counting is several times faster than scanning. But only a scan stops at
-        // the byte limit, which long keys reach first.
+        // All other writes wait for this check, so try counting first, which is several times faster than scanning.
+        // Skip that for long keys: they reach the byte limit early, and only a scan can stop there.
         if !chunk.hasLongKeys, keysMax > ReplicaLimits.changesPerBatchMax,
             try hasMoreKeys(than: keysMax, in: request.bounds)
         {

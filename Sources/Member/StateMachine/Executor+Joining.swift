@@ -8,7 +8,7 @@ internal import Storage
 extension Executor {
     /// Assigns an id to a member without data.
     ///
-    /// A joiner with the peer URLs of an existing member replaces that member, which lost its data or never had any;
+    /// If an existing member has the same peer URLs, the joiner is that member without its data. It gets a new id, and
     /// the old id never votes again. Any other joiner becomes a learner, which the leader promotes when needed.
     func joinMember(
         _ request: MemberReplaceRequest, nonce: UInt64
@@ -20,7 +20,7 @@ extension Executor {
             }
             return try replaceMember(replacement, nonce: nonce)
         }
-        // The joining member turns this generic error into a specific message.
+        // Refuse a member that the desired cluster size has no place for. The joiner explains `notCapable` to the user.
         guard try !desiredMembership().isSurplus(joining: request.name) else {
             throw .refused(.notCapable)
         }

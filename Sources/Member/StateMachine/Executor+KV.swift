@@ -8,7 +8,8 @@ internal import Storage
 extension Executor {
     func put(_ request: PutRequest) throws(RequestFailure) -> [UInt8] {
         try admit(cost: Executor.cost(of: request))
-        // Validate here too: over quota the event loop skips validation, because etcd checks the quota first (P6).
+        // The event loop skips validation when the store is over quota, because etcd reports the quota error first
+        // (P6). So validate here too.
         do throws(EtcdError) {
             try request.validate()
         } catch {
@@ -23,7 +24,7 @@ extension Executor {
     func put(
         _ request: PutRequest, header: ResponseHeader, into writer: inout ProtoWriter
     ) throws(RequestFailure) {
-        // Earlier deletions in the transaction may have used up the limit on changes.
+        // Earlier deletions in the same transaction may already have reached the request's limit on key changes.
         guard keys.changeCount < settings.changesPerRequestMax else {
             throw .refused(.requestTooLarge)
         }
@@ -34,7 +35,7 @@ extension Executor {
         let value = try request.ignoreValue ? currentValue(live) : request.value
         try storing { () throws(StorageError) in
             if request.prevKV, let live {
-                // Written before the put, while the old row's bytes are at hand.
+                // Encode the response before the put, while the previous row's bytes are still available.
                 _ = try keys.reader.withChange(at: live.revision) { key, record, value in
                     writer.putResponse(header, previous: KeyValueView(key, record, value))
                 }

@@ -116,20 +116,20 @@ extension Executor {
 
     /// Revokes an expired lease; does nothing if the lease is gone or was granted again under the same ID.
     ///
-    /// - Parameter stepMax: the maximum number of changes in this revision, after an attempt that was too large.
+    /// - Parameter stepMax: a reduced limit on the key changes in this revision, set after an attempt proved too large.
     /// - Returns: false if the keys do not fit into one revision; then only some are deleted, and the lease stays.
     func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         allowance.begin()
         guard let lease = leases[id], lease.deadline <= now else { return true }
-        // In format 1 a batch has to fit into one entry.
+        // In the original store format (`plain`), a batch cannot span several log entries, so it needs a limit.
         let isPlain = converter.state.current == .plain
         let limit = min(
             limits.deletionsMax, stepMax ?? (isPlain ? ReplicaLimits.changesPerExpiryMax : .max))
         var (first, count, changes) = ([Bytes](), 0, 0)
         let isWhole = try deleteKeys(ofLease: id) { key in
             changes += Self.changes(deleting: key)
-            // The rest of the page budget is for SQLite's cache, and for the batch's other work.
+            // Use only three quarters of the page budget; the rest is for SQLite's cache and the batch's other work.
             let fits = changes <= limit && writtenBytes() < batch.budget.batchPageBytes / 4 * 3
             guard fits && !allowance.isSpent || count == 0 else { return false }
             if count < LeaseExpiry.keysMax { first.append(key) }
@@ -153,11 +153,11 @@ extension Executor {
 
     /// Persists a lease's remaining TTL, so that a new leader does not restart it in full (L11).
     func checkpoint(_ id: Int64) throws(RequestFailure) {
-        // Skip a partly deleted lease, which must get no more time, and an expired lease, whose revocation would
-        // otherwise wait for a checkpoint entry at every attempt.
+        // Skip a partly deleted lease (`checkpointed` is 0), because a checkpoint would give it time again. Skip an
+        // expired lease too, or each attempt to revoke it would first wait for a checkpoint entry.
         guard let lease = leases[id], lease.checkpointed > 0, lease.deadline > now else { return }
-        // Round up, so that a just-renewed lease is stored with its full TTL and can then be renewed from memory. Cap
-        // at the TTL, or each new leader's grace period would extend the lease further.
+        // Round up, so that a just-renewed lease is stored with its full TTL and its next renewals need no log entry.
+        // Cap at the TTL, or the grace periods that new leaders add would accumulate.
         let seconds = Int64((lease.deadline.since(now) + 999) / 1000)
         let remaining = min(max(seconds, 1), lease.timeToLive)
         try storing { () throws(StorageError) in

@@ -11,7 +11,7 @@ package enum QuotaThresholds {
     /// The bytes that an empty store uses: one page for each table and index.
     private static let emptyStoreBytes: Int64 = 18 * 4096
 
-    /// Returns the bytes that may be in use under a configured quota, which excludes the size of an empty store.
+    /// Returns the limit on bytes in use: the configured quota plus the size of an empty store.
     package static func limit(_ quota: Int64) -> Int64 {
         let (limit, overflows) = quota.addingReportingOverflow(emptyStoreBytes)
         return overflows ? .max : limit
@@ -29,13 +29,13 @@ extension Executor {
         Int64(256 + request.key.count + request.value.count)
     }
 
-    /// Refuses a write that would not fit, raising NOSPACE (M3), and every write while CORRUPT is raised (M4).
+    /// Refuses a write while an alarm is raised (M4), or if it would not fit, in which case it raises NOSPACE (M3).
     func admit(cost: Int64) throws(RequestFailure) {
         try refuseIfCorrupt()
         guard !isOutOfSpace else { throw .refused(.noSpace) }
         let isQuotaReached = settings.quotaBytes.map { batch.bytesInUse + cost > $0 } ?? false
         guard batch.isDiskFull || isQuotaReached else { return }
-        // An operator may have cleared the alarm while the disk is still full.
+        // Raise the alarm for a full disk too: an operator may have cleared it without freeing space.
         try raiseNoSpace(batch.isDiskFull ? .disk : .quota)
         throw .refused(.noSpace)
     }

@@ -1,4 +1,4 @@
-// Executor+Txn.swift: executes transactions: compare, validate, then write without per-request rollback.
+// Executor+Txn.swift: executes transactions; all checks come first, because one request cannot be rolled back alone.
 // Belongs here: running the operations of the chosen branch. Never here: choosing the branch (TxnView.swift).
 // Source: Rules.md T1-T3, T11, T13, T14, G6.
 
@@ -9,7 +9,7 @@ extension Executor {
     func txn(_ request: TxnRequest) throws(RequestFailure) -> [UInt8] {
         try refuseIfCorrupt()
         let cost = Executor.cost(of: request)
-        // Like a compaction, a claim of the compaction key is exempt from the quota and needs only log space.
+        // Kubernetes must write its compaction key before it can compact, so that write is exempt from the quota.
         if cost > 0, !request.onlyClaimsCompaction { try admit(cost: cost) }
         let view = currentView
         let path = try view.path(of: request)
@@ -18,7 +18,7 @@ extension Executor {
         var responses = DeferredLengths(
             capacity: Executor.responseBytesExpected * operationCount, messages: 2 * operationCount)
         let before = batch.operationCount
-        // Use a fresh view, so that the reads of the checks do not count against the execution's limit.
+        // Use a new view with its own read budget, so that the checks above do not use up the budget for execution.
         try run(request, path, currentView, into: &responses)
         batch.countTxn(since: before)
         // The transaction's revision is known only after it has run.
@@ -34,7 +34,7 @@ extension Executor {
             sendHeartbeats: sendHeartbeatsIfDue)
     }
 
-    /// Returns the cost of the more expensive branch; 0 if neither branch has a put (T14).
+    /// Returns the bytes that the larger branch counts against the quota; 0 if neither branch has a put (T14).
     private static func cost(of txn: TxnRequest) -> Int64 {
         func total(_ operations: [RequestOp]) -> Int64 {
             operations.reduce(0) { sum, operation in

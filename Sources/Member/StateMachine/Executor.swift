@@ -32,7 +32,7 @@ package struct ExecutorSettings: Equatable, Sendable {
     var changesPerRequestMax: Int
     /// The newest format that this member allows the cluster to use.
     package var acceptedFormat = StoreFormat.plain
-    /// Smaller values are stored unencoded in every format; only tests and the simulator change this.
+    /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.
     var encodedBytesMin = KeyWriter.encodedBytesMin
 
     package init(
@@ -146,7 +146,7 @@ package final class Executor {
         self.leases = leases
     }
 
-    /// In-memory leader state that is in no table, and is carried over when the writer is reopened.
+    /// The leader's in-memory state that is in no table, passed to the new executor after a batch is discarded.
     struct CarriedState {
         fileprivate let leases: LeaseClock
         fileprivate let logins: LoginClock
@@ -158,11 +158,11 @@ package final class Executor {
         CarriedState(leases: leases, logins: logins.clock, leaseIDs: leaseIDs, v2Clock: v2.clock)
     }
 
-    /// Adopts the state of the previous writer, whose last batch was discarded.
+    /// Adopts the state of the previous executor, whose last batch was discarded.
     func resume(with carriedState: CarriedState) {
         leases.keepDeadlines(of: carriedState.leases)
         logins.keepDeadlines(of: carriedState.logins)
-        // Never issue an id twice: its previous holder could still renew or revoke the new lease.
+        // Continue the id sequence, or the holder of a reissued lease id could renew or revoke someone else's lease.
         leaseIDs = carriedState.leaseIDs
         v2.clock.resume(from: carriedState.v2Clock)
     }
@@ -188,7 +188,7 @@ package final class Executor {
         BatchWork.ReadCounters(steps: keys.reader.work, pageLoads: keys.reader.connection.pageLoads)
     }
 
-    /// Changes of keys in the open batch; deletions of long keys count several times.
+    /// The number of key changes in the open batch; the deletion of a long key counts as several.
     package var changesInBatch: Int { work.changeCount }
 
     /// The estimated duration of the open batch, in units of key changes.
@@ -205,7 +205,7 @@ package final class Executor {
         workInBatch >= ReplicaLimits.changesPerBatchMax || keys.reader.connection.isOverdue
     }
 
-    /// Fails the open batch if it has changed more pages than the smallest member can hold.
+    /// Fails the open batch if its changed pages exceed the budget of the member with the least memory.
     func checkPageMemory() throws(StorageError) {
         guard writtenBytes() > batch.budget.batchPageBytes else { return }
         throw .tooLarge(
@@ -228,7 +228,7 @@ package final class Executor {
         if work.takeHeartbeatDue(at: readCounters) { sendHeartbeats() }
     }
 
-    /// The state header for the tip's current contents.
+    /// The summary of the tip's state that every log entry carries, so that it can be read without SQL.
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
@@ -267,7 +267,8 @@ package final class Executor {
     /// Authorization comes first, so that an unauthorized write cannot raise an alarm.
     /// - Parameters:
     ///   - member: the member that received the request from its client; nil for this member.
-    ///   - isRetry: whether a leader failed while it had this request.
+    ///   - isRetry: whether a leader failed while handling this request. The request may have caused that failure, so
+    ///     it now runs under much tighter limits.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
         respondingAs member: UInt64? = nil, isRetry: Bool = false
@@ -287,7 +288,7 @@ package final class Executor {
         do throws(RequestFailure) {
             return try dispatch(body, by: principal)
         } catch .refused(.requestTooLarge), .refused(.responseTooLarge) {
-            // The request had no effect, and its client decides whether to send it again.
+            // Only the tighter retry limits may be at fault, so report the leader change and let the client try again.
             throw .refused(.leaderChanged)
         }
     }

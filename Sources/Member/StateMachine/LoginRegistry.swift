@@ -8,7 +8,6 @@ internal import Storage
 
 struct LoginRegistry {
     private let table: AuthTokenTable
-    /// The expiry deadlines of the logins.
     private(set) var clock: LoginClock
 
     /// Loads the table and gives every login a full lifetime, because only the previous leader knew when each was used.
@@ -29,7 +28,8 @@ struct LoginRegistry {
 
     /// Adds a login, evicting the least recently used login if there are too many.
     ///
-    /// Go clients log in for each stream, and a refusal would break that stream; an evicted client just logs in again.
+    /// Eviction is safer than refusing the new login. Go clients log in for each stream, and a refusal would break that
+    /// stream, whereas an evicted client just logs in again.
     mutating func add(_ row: AuthTokenRow, now: Tick, countMax: Int = AuthLimits.loginsMax)
         throws(StorageError)
     {
@@ -45,7 +45,7 @@ struct LoginRegistry {
     /// Restarts a login's lifetime; an unknown digest is ignored.
     mutating func renew(_ digest: [UInt8], now: Tick) { clock.renew(digest, now: now) }
 
-    /// Adopts the previous writer's deadlines for the logins that still exist.
+    /// Takes the deadlines from `former` for the logins that still exist; used after a batch is discarded.
     mutating func keepDeadlines(of former: LoginClock) { clock.keepDeadlines(of: former) }
 
     /// Removes logins; unknown digests are ignored.

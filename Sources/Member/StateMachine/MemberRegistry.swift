@@ -26,7 +26,6 @@ struct MemberRegistry {
     /// Returns whether this id belonged to a removed member; such an id is never reused.
     func wasRemoved(_ id: UInt64) throws(StorageError) -> Bool { try removed.contains(id) }
 
-    /// Inserts or updates a member.
     mutating func set(_ row: MemberRow) throws(StorageError) {
         try table.set(row)
         try reload()

@@ -8,14 +8,14 @@ struct OpenBatch {
     let term: UInt64
     /// The log index that the batch will have.
     let logIndex: UInt64
-    /// Bytes of the database that hold data, as published.
+    /// The bytes in use in the published state of the database, for the quota check.
     let bytesInUse: Int64
     let isDiskFull: Bool
     /// The changes in order; nil if no event loop has watches, or they exceeded `eventBytesLeft`.
     private var events: [ChangeEvent]?
     /// The remaining memory budget for events; beyond it, watches read the batch from the store.
     private var eventBytesLeft: Int
-    /// The smallest budget among the members.
+    /// The memory budget of the member with the least memory, because every member must be able to apply the batch.
     let budget: MemoryBudget
     private var operations = KeyOperations()
     /// The leases that the batch has removed, in their previous state.
@@ -57,7 +57,7 @@ struct OpenBatch {
         return events
     }
 
-    /// Operations on keys so far, without the transactions.
+    /// The number of puts, deletions and ranges so far; an enclosing transaction does not count as another operation.
     var operationCount: Int { operations.total }
 
     mutating func countPut(bytes: Int) {
@@ -93,7 +93,7 @@ struct OpenBatch {
 
     /// Takes the removed leases, newest first, to restore them after the batch is discarded.
     ///
-    /// If an id was granted and removed again within the batch, the original lease comes last and so wins.
+    /// If the batch removed a lease, granted its id again and removed it again, the original is restored last and wins.
     mutating func takeEndedLeases() -> [Lease] {
         defer { endedLeases = [] }
         return endedLeases.reversed()

@@ -1,8 +1,8 @@
 // ProcessorAllowance.swift: the processor time that one request, or the expiry of one lease, may take.
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
-// Why: counts do not show the size of rows. Each comparison with a key of 1 MiB, even by a lookup of another key, takes
-// as long as 30,000 steps. Processor time does not grow while the member waits for its disk or is paused.
-// On a busy host processor time understates the wait, so the limit is halved once it has passed in elapsed time.
+// Why: counting SQLite steps misses the cost of large rows. One comparison with a stored key of 1 MiB takes as long as
+// 30,000 steps, even while looking up another key. Processor time is used because it excludes disk waits and pauses. On
+// a busy host it understates how long others wait, so the limit is halved once the elapsed time exceeds it.
 
 internal import Etcd
 
@@ -20,8 +20,9 @@ package final class ProcessorAllowance {
     private var start: (processor: UInt64, elapsed: UInt64)?
 
     package static let requestMilliseconds: UInt64 = 1000
-    /// Every 20 changed keys add 1 ms to the limit: eight times their usual cost, so ordinary mass deletions never hit
-    /// it.
+    /// Every 20 changed keys add 1 ms to the limit.
+    ///
+    /// That is eight times their usual cost, so ordinary mass deletions never reach the limit.
     private static let changesPerMillisecond = 20
     /// Reading the clock is a system call, so it is done only every few operations, and never for short requests.
     private static let operationsPerReading = 8
@@ -50,13 +51,13 @@ package final class ProcessorAllowance {
         try check()
     }
 
-    /// Reads the clock before or during a scan of a range, whose cost has no bound, and refuses like `check`.
+    /// Like `admitOperation`, but always reads the clock, because the cost of one range scan has no bound.
     func admitScan() throws(RequestFailure) {
         readClock()
         try check()
     }
 
-    /// Adds time for the keys of a deletion that were measured and found to be within its limits.
+    /// Extends the limit to pay for the scan that checked the size of a large deletion before executing it.
     func noteMeasured(keys count: Int) { changeCount += count / 4 }
 
     /// Refuses the request if its time is spent.

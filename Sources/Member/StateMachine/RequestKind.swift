@@ -16,7 +16,7 @@ package struct RequestKind: Equatable, Sendable {
         static let members = Traits(rawValue: 16)
     }
 
-    /// The API method whose access requirement the executor applies; nil if it checks none, as for internal requests.
+    /// The API method whose access rule the executor checks; nil if it checks nothing, as for internal requests.
     let method: Method?
     /// The label for etcd's apply duration metric; nil if etcd does not time this request.
     let operation: ApplyOperation?
@@ -39,14 +39,13 @@ package struct RequestKind: Equatable, Sendable {
 
     /// Whether the request may use the queue capacity that is reserved for surviving or ending an overload.
     ///
-    /// - High priority, because clients depend on them: keepalives and token renewals (otherwise every lock and login
-    ///   is lost, and all clients reconnect at once); lease revocations, which free locks; requests between members;
-    ///   read indexes, of which each loop has only tens at a time (`ReadBatcher`).
+    /// - High priority, because clients depend on them: keepalives and token renewals (or every lock and login is lost
+    ///   and all clients reconnect at once), lease revocations (they free locks), requests between members, and read
+    ///   indexes (each event loop has only tens at a time; see `ReadBatcher`).
     /// - High priority, because operators end an overload or an alarm with them: compaction, alarms, membership,
     ///   leadership transfer, and auth changes, which can lock out the offending client.
-    /// - Normal priority: logins, which already cost a password hash and can wait; deletions, which are ordinary writes
-    ///   (an exhausted quota does not fill the queue, because puts are refused rather than held); lease lists and TTL
-    ///   queries, which only read and keep nothing alive.
+    /// - Normal priority: logins already cost a password hash and can wait. Lease lists and TTL queries keep nothing
+    ///   alive. Deletions need no reserve: over quota, puts are refused at once and so do not fill the queue.
     package var isHighPriority: Bool { traits.contains(.highPriority) }
 }
 
@@ -83,7 +82,7 @@ extension ReplicaRequest.Body {
         }
     }
 
-    /// Whether the request has no effect unless it changes a key.
+    /// Whether keys are the only state that this kind of request can change.
     var changesOnlyKeys: Bool {
         switch self {
         case .put, .deleteRange, .txn: true
