@@ -15,7 +15,7 @@ package struct TxnPath: Equatable, Sendable {
 /// A read-only view of the store for one transaction.
 package struct TxnView {
     let reader: KeyReader
-    /// The store's main revision.
+    /// The store's revision before the transaction.
     package let revision: Int64
     /// The compacted revision; -1 if never compacted (C2).
     let compacted: Int64
@@ -41,7 +41,7 @@ package struct TxnView {
         workMax = reader.work + RangeLimits.txnWorkMax
     }
 
-    /// Refuses further reads once the transaction has blocked other requests for too long.
+    /// Refuses the transaction once it has used up its read budget or its processor time, as it blocks other requests.
     package func admitRange() throws(RequestFailure) {
         sendHeartbeats()
         guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
@@ -100,8 +100,9 @@ package struct TxnView {
         try checkRanges(txn, path, &lists)
     }
 
-    // Earlier operations of the path delete all keys from `deletedFrom` upward. Validation has already refused puts of
-    // keys that the path deletes in any other way (T5).
+    // Checks that the keys and leases that the puts depend on exist. `deletedFrom` is the lowest start key of the
+    // earlier deletions without an upper bound. Other deletions need no check here, because validation has already
+    // refused every put of a key that they delete (T5).
     private func checkPuts(
         _ txn: TxnRequest, _ path: TxnPath, _ deletedFrom: inout Bytes?,
         leaseExists: (Int64) -> Bool
@@ -136,7 +137,9 @@ package struct TxnView {
         }
     }
 
-    /// The size of the ranges that follow a write, measured in advance: after a write, refusal would fail the batch.
+    /// The response size of the ranges that follow a put, measured before anything is written.
+    ///
+    /// One request cannot be rolled back alone, so refusing an oversized response after the put would fail the batch.
     private struct ListMeasure {
         var bytes = 0
         var hasPut = false
@@ -144,7 +147,8 @@ package struct TxnView {
         var hasDeleted = false
     }
 
-    // A negative revision, which a plain Range takes for the current one, counts as compacted here.
+    // Checks the revision and the size of each range. A negative revision is compared with the compacted revision like
+    // any other, although a Range outside a transaction takes it to mean the current revision.
     private func checkRanges(
         _ txn: TxnRequest, _ path: TxnPath, _ lists: inout ListMeasure
     ) throws(RequestFailure) {
@@ -161,7 +165,7 @@ package struct TxnView {
                 guard lists.hasPut, !lists.hasDeleted else { break }
                 try admitRange()
                 lists.bytes += try listBytes(request)
-                // Check the budget again, because execution will read the range a second time.
+                // Check the read budget now: if execution ran out of it on the same range, the put would be written.
                 try admitRange()
                 guard lists.bytes <= responseBytesMax else {
                     throw .refused(.responseTooLarge)
@@ -180,12 +184,11 @@ package struct TxnView {
 
     /// Returns the size of a range's result before the transaction, or 0 if measuring it is costly or unnecessary.
     private func listBytes(_ request: RangeRequest) throws(RequestFailure) -> Int {
-        // A single key is measured only at an old revision, which is costly to read if the key has changed often.
+        // Skip a single key, unless it is read at an old revision: that can be slow enough to use up the read budget.
         guard !request.rangeEnd.isEmpty || request.revision > 0, request.isPlain, !request.countOnly
         else { return 0 }
         try allowance.admitScan()
-        // The only negative revision here is -1, on a store never compacted (C2); as in a plain Range it means the
-        // newest.
+        // Revision -1 gets here on a store that was never compacted (C2), and then means the newest revision.
         let isNewest = request.revision <= 0 || request.revision == revision
         return try storing { () throws(StorageError) in
             let cursor = try RangeCursor.make(
@@ -207,7 +210,7 @@ package struct TxnView {
 }
 
 extension Compare {
-    // Compares "stored RESULT given"; a given value of another kind counts as zero (T9).
+    // Compares the stored field (left side) with the operand; an operand of the wrong type counts as zero (T9).
     fileprivate func passes(_ record: KeyRecord, value: UnsafeRawBufferPointer) -> Bool {
         switch target {
         case .version:

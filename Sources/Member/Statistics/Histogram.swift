@@ -23,7 +23,7 @@ package struct HistogramBuckets: Sendable, Equatable {
     }
 }
 
-/// A histogram of whole numbers: nanoseconds, or units such as seconds of a lease.
+/// A histogram of integers: either durations in nanoseconds, or plain numbers such as a lease's TTL in seconds.
 package final class Histogram: Sendable {
     /// The number of recorded units per exported unit.
     package enum Unit: Double, Sendable {

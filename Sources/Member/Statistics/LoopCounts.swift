@@ -12,10 +12,10 @@ package final class LoopCounts: Sendable {
     package let slowWatchers = Atomic<Int>(0)
     /// Events written to connections.
     package let eventsSent = Atomic<Int>(0)
-    /// Read index requests that got no response, and those whose response was late or missing.
+    /// Read index requests that got no response; `slowReadIndexes` counts these and also the late responses.
     package let failedReadIndexes = Atomic<Int>(0)
     package let slowReadIndexes = Atomic<Int>(0)
-    /// Operations on keys, those inside transactions too.
+    /// Operations on keys, including those inside transactions.
     package let puts = Atomic<Int>(0)
     package let deletes = Atomic<Int>(0)
     package let ranges = Atomic<Int>(0)
@@ -23,9 +23,9 @@ package final class LoopCounts: Sendable {
     package let txns = Atomic<Int>(0)
     /// Bytes of keys and values that were put.
     package let putBytes = Atomic<Int>(0)
-    /// Readers with an open transaction that lasts for several steps.
+    /// Readers whose transaction stays open across the steps of a long read.
     package let openReads = Atomic<Int>(0)
-    /// The time from when a Range has its state until its response is ready, or can be sent in parts.
+    /// The time from when a Range may read the store until its response, or the first part of it, can be sent.
     package let rangeSeconds = Histogram(.doubling(from: 0.0001, count: 20), unit: .seconds)
     /// Like `rangeSeconds`, for failed Range requests.
     package let failedRangeSeconds = Histogram(.doubling(from: 0.0001, count: 20), unit: .seconds)

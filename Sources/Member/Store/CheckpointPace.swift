@@ -4,18 +4,20 @@
 internal import Storage
 
 /// Limits on the log and the changed pages that accumulate between two checkpoints.
+///
+/// A checkpoint writes the changed pages, which until then are held in memory (the overlay), to the database file.
 package struct CheckpointPace {
     let checkMilliseconds: UInt64
     /// The limit on page versions in memory; nil derives the limit from the memory budget.
     private let overlayBytesMax: Int?
     private let memory: MemoryBudget
-    /// The limit on log since the last checkpoint; needed because entries that change no page use no page memory.
+    /// The limit on log bytes since the last checkpoint; the overlay limit alone misses entries that change no page.
     let logBytesMax: Int
     /// The log limit while disk space is low.
     private static let lowSpaceLogBytesMax = 16 << 20
     /// Changed pages that may stay in memory after a burst of writes has ended.
     private static let idleBytesMax = 16 << 20
-    /// The number of checks after which any pending change is checkpointed.
+    /// The number of periodic checks after which a checkpoint is due, however little has changed.
     let checksMax: Int
     /// The log size at which checkpoints resume after being suspended for a snapshot.
     let heldLogBytesMax: Int
@@ -39,8 +41,9 @@ package struct CheckpointPace {
 
     /// Whether a checkpoint is needed before the next periodic check.
     ///
-    /// While a reader pins an old state, every version of a page stays in memory until a checkpoint removes the unused
-    /// versions, so a few changed pages can take much memory.
+    /// A checkpoint is due if many pages have changed, or if the overlay has grown large. The second can happen with
+    /// few changed pages: while a reader pins an old state, all their versions stay in memory until the next
+    /// checkpoint.
     ///
     /// - Parameter pinnedBytes: the size of the page versions that the last checkpoint could not free.
     func isDue(for pages: PageStore, pinnedBytes: Int) -> Bool {
@@ -52,9 +55,10 @@ package struct CheckpointPace {
 
     /// Runs the periodic check; returns true if a checkpoint is due.
     ///
-    /// Also resumes checkpoints suspended by `PageStore.holdCheckpoints` before the log fills the disk: the snapshot
-    /// may be slow, or its installation may be blocked because the restart cannot read its certificate. Startup
-    /// discards a snapshot that is older than the database.
+    /// Checkpoints are suspended while a snapshot is fetched (`PageStore.holdCheckpoints`), so the log grows. This
+    /// check resumes them before the log fills the disk, because the transfer may be slow, or the restart that installs
+    /// the snapshot may be blocked by an unreadable certificate. Startup discards the snapshot if the database is then
+    /// newer.
     /// - Parameters:
     ///   - trend: the write load since the last checkpoint; this check adds a sample.
     ///   - space: the last known state of free disk space.

@@ -5,6 +5,9 @@
 internal import Storage
 
 /// The disk space state that checkpoints depend on; not thread-safe.
+///
+/// A *check* is the periodic test whether a checkpoint is due, once per second. An *intent* is the log record that a
+/// checkpoint writes first, naming the pages that it will overwrite.
 struct CheckpointSpace {
     /// The disk is full or nearly full, so every check writes a checkpoint to free log space.
     private(set) var isFull = false
@@ -14,20 +17,20 @@ struct CheckpointSpace {
     private(set) var lastAttemptLackedSpace = false
     /// The cluster has no other member, not even a learner.
     var isSingleNode = false
-    /// The log that the archive still needs; nil unless this member writes the archive.
+    /// The log entries that the backup archive still needs; nil unless this member writes the archive.
     var hold: LogHold?
     /// The current backoff, in checks, after a checkpoint that logged its intent and then ran out of space.
     private var pauseChecks = 0
     /// The checks remaining until the next attempt.
     private var checksLeft = 0
-    /// The approximate amount of log kept before the checkpoint for lagging members.
+    /// Roughly how many bytes of already checkpointed log are kept, so that lagging members can catch up from it.
     private let retainedBytes: Int
 
     /// The maximum backoff: about four minutes.
     private static let pauseChecksMax = 256
-    /// Log is retained only while this many more segments fit on the disk, in addition to the database's needs.
+    /// Space counts as low unless this many more log segments fit on the disk, in addition to the database's needs.
     ///
-    /// Usually 128 MiB, the amount that may be written before released log is deleted.
+    /// Two segments are usually 128 MiB, which is how much may be written before released log is actually deleted.
     private static let segmentsLeftMin = 2
 
     init(retainedBytes: Int) {
@@ -36,7 +39,7 @@ struct CheckpointSpace {
 
     /// Updates `isLow`; returns true if space has just become low and retained log must be released.
     ///
-    /// - Parameter access: gives mutable access to the state. It may take a lock, so the slow disk query runs first.
+    /// - Parameter access: gives mutable access to the state. It may take a lock, so it runs after the slow disk query.
     static func check(
         at pages: PageStore, _ log: LogStore, access: ((inout CheckpointSpace) -> Bool) -> Bool
     ) throws(StorageError) -> Bool {
@@ -57,9 +60,10 @@ struct CheckpointSpace {
     /// Cancels the backoff, so that the next checkpoint is attempted if the disk reports free space.
     mutating func endPause() { checksLeft = 0 }
 
-    /// Whether to retry a checkpoint that ran out of space; each attempt's intent record uses scarce log space.
+    /// Returns whether to retry a checkpoint that ran out of space; each attempt's intent uses scarce log space.
     ///
-    /// A quota may be lower than the reported free space. Only an attempt reveals that, so retries back off.
+    /// Under a file system quota, the disk may report free space that cannot be used. Only an attempt reveals that, so
+    /// retries back off.
     /// - Parameter hasFreeSpace: the result of `Checkpoint.hasSpace`.
     mutating func mayTry(hasFreeSpace: Bool) -> Bool {
         guard hasFreeSpace else {
@@ -106,7 +110,9 @@ struct CheckpointSpace {
 package struct LogHold: Equatable, Sendable {
     /// The oldest entry to keep.
     let first: UInt64
-    /// The maximum log kept; beyond it the archive gets a gap, so that an unreachable bucket cannot fill the disk.
+    /// The most log to keep for the archive, so that an unreachable bucket cannot fill the disk.
+    ///
+    /// Beyond this limit the oldest entries are released anyway, which leaves a gap in the archive.
     let bytesMax: Int
 
     package init(first: UInt64, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }

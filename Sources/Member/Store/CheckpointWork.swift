@@ -6,7 +6,7 @@
 internal import Etcd
 package import Storage
 
-/// Checkpoint events for the host, in addition to the notifications that go to the replica.
+/// Checkpoint events for the host (the server or the simulator); the replica gets separate notifications.
 package enum CheckpointReport {
     /// The periodic check of the file, disk space and memory has started (once per second).
     case checking
@@ -16,14 +16,15 @@ package enum CheckpointReport {
     case repaired(page: UInt32)
     /// A corrupt page has no intact copy in memory and must be fetched from another member.
     case corrupt(page: UInt32)
-    /// The scrubber could not read the file.
+    /// The scrub, which verifies the database file in the background, could not read the file.
     case unreadable(StorageError)
 }
 
 /// Writes committed pages to the database file and truncates the log.
 ///
-/// One worker thread calls `proceed`, which checks the limits every second, starts a checkpoint when due, waits until
-/// its intent is durable in the log, and writes the pages. A final checkpoint is written on shutdown.
+/// One worker thread calls `proceed`, which checks the limits every second and starts a checkpoint when one is due. A
+/// checkpoint first logs its *intent*, a record of the pages that it will overwrite, and writes those pages once the
+/// intent is durable. A final checkpoint is written on shutdown.
 package final class CheckpointWork: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `shared`; all other state is confined to the worker thread.
     /// The event that wakes the worker before the next periodic check.
@@ -40,10 +41,10 @@ package final class CheckpointWork: @unchecked Sendable {
         var space: CheckpointSpace
         var awaited = Awaited.pages
         var hasLogFailed = false
-        /// The page versions that the last checkpoint could not free, because readers need them.
+        /// The size of the page versions that the last checkpoint could not free, because readers need them.
         var pinnedBytes = 0
         var isEnding = false
-        /// A new node starts in this process after the shutdown.
+        /// Whether the member restarts within this process after the shutdown.
         var restarts = false
     }
 
@@ -56,7 +57,7 @@ package final class CheckpointWork: @unchecked Sendable {
     private var running: Checkpoint?
     private var intent = LogTicket(0)
     private var isIntentDurable = false
-    /// When shutdown stops waiting for a full log to save the intent; set on the first wait.
+    /// During shutdown, when to stop waiting for a full log to save the intent.
     private var intentDeadline: Tick?
     /// When the next periodic check is due; nil until the work started by the previous check is done.
     private var nextCheck: Tick?
@@ -66,9 +67,9 @@ package final class CheckpointWork: @unchecked Sendable {
     private var scrubPage: UInt32 = 1
     /// Whether the final checkpoint of the shutdown was attempted.
     private var hasTriedLast = false
-    /// The file contains a partially written checkpoint.
+    /// Whether the database file contains a partially written checkpoint.
     package private(set) var isWritingFile = false
-    /// A checkpoint was abandoned partway; the store accepts no further checkpoints.
+    /// Whether a checkpoint was abandoned partway; the store then accepts no further checkpoints.
     private var isAbandoned = false
     private let notify: (ReplicaNotification) -> Void
     private let report: (CheckpointReport) -> Void
@@ -78,7 +79,7 @@ package final class CheckpointWork: @unchecked Sendable {
     private static let pagesPerStep = 256
 
     /// - Parameters:
-    ///   - retainedBytes: the approximate amount of log kept before the checkpoint for lagging members.
+    ///   - retainedBytes: roughly how much already checkpointed log to keep for lagging members.
     ///   - scrubbedPagesMin: the minimum number of pages scrubbed per check.
     ///   - notify: receives the log's new first index, corruption and fatal storage errors.
     package init(
@@ -105,7 +106,7 @@ package final class CheckpointWork: @unchecked Sendable {
         }
     }
 
-    /// Retains log for the archive; nil removes the hold.
+    /// Keeps the log entries that the backup archive still needs; nil removes the hold.
     package func hold(_ hold: LogHold?) { withSpace { $0.hold = hold } }
 
     func setDiskFull(_ isFull: Bool) { withSpace { $0.setFull(isFull) } }
@@ -118,7 +119,7 @@ package final class CheckpointWork: @unchecked Sendable {
         let (awaited, pinnedBytes) = withShared { ($0.awaited, $0.pinnedBytes) }
         return switch awaited {
         case .nothing: false
-        // Pages change only with log entries, so checking here is timely and costs nothing when idle.
+        // Pages change only when entries are logged, so testing after each log write needs no polling.
         case .pages: pace.isDue(for: pages, pinnedBytes: pinnedBytes)
         case .intent: true
         }
@@ -126,8 +127,8 @@ package final class CheckpointWork: @unchecked Sendable {
 
     /// Requests shutdown; the final checkpoint is attempted regardless of backoff.
     ///
-    /// - Parameter restarts: whether a new node follows. Clients are waiting then, so pages that a fetched snapshot is
-    ///   about to replace are not written.
+    /// - Parameter restarts: whether the member restarts within this process. Clients wait for that restart, so the
+    ///   checkpoint is skipped if a fetched snapshot is about to replace its pages anyway.
     package func end(restarts: Bool) {
         withShared { shared in
             (shared.isEnding, shared.restarts) = (true, restarts)
@@ -264,7 +265,7 @@ package final class CheckpointWork: @unchecked Sendable {
         } catch {
             note(error)
         }
-        // No wakeup is lost if the intent is already saved: the worker checks for that before it waits.
+        // The intent may already be saved, but no wakeup is lost: the worker checks `isIntentSaved` before it waits.
         withShared { $0.awaited = running == nil ? .nothing : .intent }
     }
 
@@ -330,14 +331,16 @@ package final class CheckpointWork: @unchecked Sendable {
 
     var isRunning: Bool { running != nil }
 
-    /// Whether a new node is about to install a snapshot that replaces everything the checkpoint writes.
+    /// Whether the member is restarting to install a snapshot that replaces everything the checkpoint writes.
     ///
-    /// Without a snapshot the checkpoint must be written: memory may hold the only intact copy of a corrupt page.
+    /// A restart without a snapshot still needs the checkpoint: memory may hold the only intact copy of a corrupt page.
     private func isSuperseded(_ checkpoint: Checkpoint) -> Bool {
         withShared { $0.restarts } && pages.hasSnapshotReady(through: checkpoint.target.index)
     }
 
-    /// Whether to proceed, given that the last checkpoint may have lacked space; queries the disk outside the lock.
+    /// Returns whether to attempt the checkpoint; always true unless the last attempt ran out of space.
+    ///
+    /// The disk is queried outside the lock.
     private func mayFindSpace(_ checkpoint: Checkpoint) throws(StorageError) -> Bool {
         guard withSpace({ $0.lastAttemptLackedSpace }) else { return true }
         let hasFreeSpace = try checkpoint.hasSpace()

@@ -66,9 +66,9 @@ package final class LoopReader {
 
     /// Resumes the open transaction, runs `body`, and suspends the transaction again.
     ///
-    /// A suspended transaction holds no memory except old versions of pages that change.
+    /// Between calls, the transaction keeps no memory in use except the old versions of pages that have changed since.
     ///
-    /// - Parameter suspend: resets the statements that `body` leaves active; none may be active on entry.
+    /// - Parameter suspend: must reset the statements that `body` leaves active. No statement may be active on entry.
     package func readResumable<Result>(
         _ body: (KeyReader) throws(StorageError) -> Result, suspend: () -> Void = {}
     ) throws(StorageError) -> Result {
@@ -92,7 +92,7 @@ package final class LoopReader {
 
 /// Read access to the store from one event loop.
 package final class LoopStore {
-    /// The maximum number of concurrent long reads per loop; further reads wait.
+    /// The most long reads (reads that run in several steps) that one loop runs at a time; further ones wait.
     package static let longReadsMax = 8
     /// The limit on concurrent long reads, adjusted for this member's memory limit.
     package var longReadsMax = LoopStore.longReadsMax
@@ -174,7 +174,7 @@ package final class LoopStore {
 
     /// Returns a reader with an open transaction for a long read; nil if `longReadsMax` readers are in use.
     package func checkOut() throws(StorageError) -> LoopReader? {
-        // Idle readers do not count toward the limit: short reads between the steps of long reads create more.
+        // Count only the checked-out readers; the idle ones in the pool also serve short reads.
         guard checkedOutCount < longReadsMax else { return nil }
         let reader = try takeReader()
         do throws(StorageError) {
@@ -201,7 +201,6 @@ package final class LoopStore {
         if idle.count < Self.idleMax { idle.append(reader) }
     }
 
-    /// Reports a read error to operators.
     package func report(_ error: StorageError) {
         reportError(error)
     }
@@ -214,7 +213,7 @@ package final class LoopStore {
 
 /// The state of the store that a read transaction sees.
 package struct StoreView: Equatable, Sendable {
-    /// The main revision.
+    /// The store's current revision.
     package var revision: Int64
     /// The compacted revision; -1 if never compacted (C2).
     package var compacted: Int64

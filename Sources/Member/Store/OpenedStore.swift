@@ -1,6 +1,6 @@
 // OpenedStore.swift: opens a data directory's store and recovers it to the last entry known to be committed.
 // Belongs here: the order of recovery. Never here: formats (Storage), committing later entries (Raft).
-// Source: Replication.md, "Crash recovery": nothing is served before redo has repaired a torn checkpoint.
+// Source: Replication.md, "Crash recovery". Nothing is served until log replay has repaired an interrupted checkpoint.
 
 internal import Etcd
 internal import Raft
@@ -14,7 +14,7 @@ package struct OpenedStore {
     package let recovered: RecoveredLog
     /// An incomplete write left by a crash, which was truncated from the log.
     package let tornTail: TornTail?
-    /// The corruption that caused already checkpointed log entries to be discarded, if any.
+    /// The corruption that was found in already checkpointed log entries, if any; those entries were discarded.
     package let logCorruption: StorageError?
     /// The outcome of installing a snapshot that was fetched before this start.
     package let installed: SnapshotInstallation
@@ -28,9 +28,9 @@ package struct OpenedStore {
     ///
     /// - Parameters:
     ///   - disk: the directory's disk, or a wrapper around it.
-    ///   - seed: for a new log's salt.
+    ///   - seed: the salt for the checksums of a newly created log.
     ///   - segmentBytes: the size of new segments of the log.
-    ///   - recordsLastSegment: as in `LogOptions`.
+    ///   - recordsLastSegment: whether a marker file names the newest log segment, so that its loss is detected.
     package init(
         directory: DataDirectory, disk: any Disk, seed: UInt64,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, recordsLastSegment: Bool = false,
@@ -94,9 +94,9 @@ package struct OpenedStore {
         recovered.lastIndex == 0 && recovered.hardState.term == 0 && base.index == .zero
     }
 
-    /// Whether this initial member has applied nothing, and holds at most the first leader's entry creating the tables.
+    /// Whether this member has applied nothing, and its log has at most the entry that creates the tables.
     ///
-    /// Such a member cannot know whether bootstrap succeeded: the other members may have completed it on their own.
+    /// An initial member in this state cannot know whether the other members have completed the bootstrap without it.
     package var isUndecided: Bool {
         base.index == .zero && entries.count { !$0.payload.isEmpty } <= 1
     }
@@ -118,8 +118,9 @@ package struct OpenedStore {
 
     /// Replays committed entries, stopping early if the database is corrupt.
     ///
-    /// The running member then fetches an intact copy, or exits if there is none (`Replica.applyUnlessCorrupt`).
-    /// - Returns: whether replay reached `last`; an incomplete batch at the end is left to the running member.
+    /// After such a stop, the running member fetches intact pages from a peer, or exits if there are none
+    /// (`Replica.applyUnlessCorrupt`).
+    /// - Returns: whether replay reached `last`. If the last batch lacks some of its entries, it is not applied here.
     private static func redo(
         _ log: LogStore, _ pages: PageStore, from first: UInt64, through last: UInt64
     ) throws(StorageError) -> Bool {
@@ -130,7 +131,7 @@ package struct OpenedStore {
                 do throws(StorageError) {
                     try publish(Entry(entry), &parts, on: pages)
                 } catch {
-                    // Fail while recovering: pages torn by an interrupted checkpoint must never become visible.
+                    // Corruption is fatal until an interrupted checkpoint is redone, or its torn pages would be served.
                     guard Corruption(error) != nil, !pages.isRecovering else { throw error }
                     pages.discard(after: pages.committedState.index)
                     return false
@@ -179,7 +180,7 @@ package struct OpenedStore {
         _ settings: ReplicaSettings, preVote: Bool = true
     ) throws(StorageError) -> RaftNode {
         try checkCluster(settings.identity)
-        // Otherwise the first checkpoint would fail on the unreadable slot, minutes after each start.
+        // `db.meta` has two slots. If one is unreadable, the first checkpoint would fail on it, minutes from now.
         try pages.rewriteUnreadableSlot()
         let own = MemberID(settings.identity.memberID)
         var restored = Restored(membership: try membership(settings.initialMembers))
@@ -201,7 +202,8 @@ package struct OpenedStore {
             ReplicaSettings.ticksPerHeartbeat + 1,
             Int(settings.electionTimeoutMilliseconds / settings.tickMilliseconds))
         configuration.electionJitterTicks = configuration.electionTimeoutTicks
-        // The threshold does not shrink with the heartbeat interval: one batch can occupy the leader for part of it.
+        // The fast failover threshold has a fixed default minimum, however short the heartbeat interval is, because
+        // executing one batch can delay the leader's heartbeats for part of that time.
         let given = Int(settings.failoverTimeoutMilliseconds)
         let threshold = given > 0 ? given : ReplicaSettings.suspicionMillisecondsMin
         let suspicion = max(
@@ -214,12 +216,13 @@ package struct OpenedStore {
         configuration.limits.inflightBytesMax = settings.memory.replicationWindowBytes
         configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes
         configuration.limits.uncommittedBytesMax = ReplicaLimits.logQueueBytesMax
-        // The parts of a batch stay unapplied until the last one arrives, so a lower bound could stop the cluster.
+        // A batch can span many entries, which all stay unapplied until the last one arrives. Under a smaller limit, a
+        // large batch might never complete, and the cluster would stall.
         configuration.limits.unappliedBytesMax = ReplicaLimits.logQueueBytesMax
         return RaftNode(configuration: configuration, restoring: restored)
     }
 
-    /// Throws if the tables and the directory have different cluster IDs, which means a recovery was interrupted.
+    /// Throws if the tables and the directory have different cluster IDs, as after an interrupted `martlet recover`.
     private func checkCluster(_ identity: Identity) throws(StorageError) {
         guard pages.committedState.pageCount > 0 else { return }
         let stored: Int64?
@@ -228,7 +231,7 @@ package struct OpenedStore {
                 try MetaTable(connection: reader.connection).value(.clusterID)
             }
         } catch {
-            // As in `membership`: a member with corrupt tables starts, and only receives messages until it is repaired.
+            // A member with corrupt tables must still start, so that it can be repaired from its peers.
             guard Corruption(error) != nil else { throw error }
             return
         }

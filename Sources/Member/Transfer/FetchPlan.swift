@@ -32,8 +32,8 @@ package struct FetchPlan {
 
     /// Records that a transfer ended without a snapshot to install.
     ///
-    /// Not called for a complete snapshot, which counts as running until installed. That blocks further fetches and
-    /// keeps a checkpoint of the corrupt database from overtaking the snapshot.
+    /// Do not call this for a complete snapshot, whose transfer counts as running until it is installed. Until then no
+    /// other fetch may start, and no checkpoint may make the corrupt database newer than the snapshot.
     package mutating func ended(_ error: StorageError?, now: Tick) {
         isFetching = false
         if let error { trust.failed(error) }

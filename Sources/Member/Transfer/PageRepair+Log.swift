@@ -45,7 +45,8 @@ extension PageRepair {
                 }
                 next += UInt64(found.count)
             }
-            // The last held entry changed a checkpointed page, so its batch is known to be complete.
+            // The range may end inside a batch that spans several entries. Replay those parts too: the last of them
+            // changed a page that is already checkpointed, so the whole batch was committed.
             try replay(parts.held)
         } catch {
             return

@@ -1,6 +1,6 @@
-// SnapshotFetch.swift: the receiving side of a transfer: corrupt pages first, if any, then a full snapshot.
+// SnapshotFetch.swift: fetches copies of corrupt pages from a peer, or a full snapshot if that is not enough.
 // Belongs here: requests, handling each chunk. Never here: pages and files (Storage/Snapshot), threads and connections
-// (the hosts), scheduling (FetchPlan.swift).
+// (the server, the simulator), scheduling (FetchPlan.swift).
 
 package import Storage
 
@@ -111,7 +111,7 @@ package final class SnapshotFetch {
 }
 
 extension SnapshotStaging {
-    /// Opens snapshot staging for a running member, reusing the intact pages of its database.
+    /// Opens the staging area that collects a snapshot, reusing the intact pages of the running member's database.
     fileprivate static func open(
         disk: any Disk, directory: String, pages: PageStore, corruption: Corruption?
     ) throws(StorageError) -> SnapshotStaging {

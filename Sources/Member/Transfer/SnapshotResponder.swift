@@ -1,5 +1,5 @@
 // SnapshotResponder.swift: produces the response to one fetch request, chunk by chunk.
-// Belongs here: chunk order. Never here: selecting pages (Storage/Snapshot), pacing and connections (the hosts).
+// Belongs here: chunk order. Never here: selecting pages (Storage/Snapshot), pacing and connections (the caller).
 
 package import Storage
 

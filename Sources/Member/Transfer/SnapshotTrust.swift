@@ -1,7 +1,8 @@
 // SnapshotTrust.swift: whether the next snapshot may reuse pages of the local database file.
 // Belongs here: inferring that from failed attempts. Never here: transfers (SnapshotFetch.swift).
-// Why: the file's checksums and indexes may be corrupt too. Fetched and local pages then never combine into the
-// sender's database, however often the transfer is retried.
+// Why: a transfer skips the pages that the local file seems to have already. If the file's records of its pages
+// (checksums and log indexes) are corrupt too, the result never matches the sender's database, however often it is
+// retried.
 
 internal import Storage
 
@@ -10,7 +11,7 @@ struct SnapshotTrust {
     private var failures = 0
     private var isDistrusted = false
 
-    /// The file is distrusted after this many attempts fail because it appears newer than the snapshot.
+    /// The file is distrusted after this many `busy` failures, in which it usually appears newer than the snapshot.
     private static let failuresMax = 3
 
     mutating func failed(_ error: StorageError) {

@@ -16,7 +16,7 @@ package enum TransferChunk {
     /// Copies of single pages.
     case copies([UInt8])
     case copiesEnd
-    /// The state of the snapshot, sent before its pages.
+    /// The metadata of the database state that the snapshot holds, sent before its pages.
     case state(StoreState)
     /// Pages of the snapshot.
     case pages([UInt8])

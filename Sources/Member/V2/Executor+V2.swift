@@ -5,9 +5,9 @@ internal import Etcd
 internal import Storage
 
 extension Executor {
-    /// Executes a command and returns its encoded response, which carries the error if the tree rejects the command.
+    /// Executes a command and returns its encoded response, which may be an API v2 error.
     ///
-    /// Permissions are checked here because the member that received the request may not know yet that auth is on.
+    /// Permissions are checked again here: the member that received the request may not have known that auth is on.
     func run(_ command: V2Command, by principal: Principal) throws(RequestFailure) -> [UInt8] {
         if command.action != .expire, !command.isRegistration {
             if auth.isEnabled {

@@ -13,7 +13,7 @@ package enum V2Account: Hashable, Sendable {
     /// The flag that enables v2 auth.
     case authEnabled
 
-    /// Parses a path of the auth tree; nil if the path names no resource.
+    /// Parses a path in the tree that stores users and roles; nil if the path names no resource.
     package init?(_ path: V2Path) {
         let names = path.names.map { String(decoding: $0, as: UTF8.self) }
         switch (names.first, names.count) {
@@ -26,7 +26,6 @@ package enum V2Account: Hashable, Sendable {
         }
     }
 
-    /// The resource's path in the auth tree.
     var path: V2Path {
         let names =
             switch self {
@@ -62,7 +61,7 @@ package struct V2User: Equatable {
     package var name = ""
     /// Plaintext in a client's request; otherwise the password's hash.
     package var password = ""
-    // Optional because Go encodes a nil list and an empty list differently, and clients see the difference.
+    // The lists are optional because etcd encodes a missing list as `null` and an empty one as `[]`.
     package var roles: [String]?
     package var grant: [String]?
     package var revoke: [String]?

@@ -1,10 +1,11 @@
 // V2Command.swift: API v2 write commands and their responses, as encoded between members.
 // Belongs here: fields and their numbers. Never here: execution (V2Tree.swift), forms and headers (Server/HTTP).
-// Field numbers are never reused. Field 1 of a command stays unused, because older releases read a lease ID there.
+// Field numbers are never reused. Field 1 of a command stays unused: older releases mistake the command for a lease
+// revocation, and would revoke the lease whose ID is in that field.
 
 package import Etcd
 
-/// A request to change the tree.
+/// A request to change API v2's tree of keys and directories.
 package struct V2Command: WireMessage, Hashable {
     package enum Action: UInt64, Sendable {
         /// Stores a key or creates a directory, subject to any conditions.
@@ -12,7 +13,7 @@ package struct V2Command: WireMessage, Hashable {
         /// Creates a key under the path, with a generated name that sorts after all earlier generated names.
         case post
         case delete
-        /// Removes expired nodes and persists the current time.
+        /// Removes expired nodes, and persists the clock by which nodes expire (V2Expiry.swift).
         case expire
     }
 
@@ -33,11 +34,11 @@ package struct V2Command: WireMessage, Hashable {
     /// Whether only the TTL changes, without notifying watchers.
     package var isRefresh = false
     package var omitsNodes = false
-    /// The receiving member's Unix time in nanoseconds, from which the expiration shown to clients is computed.
+    /// Unix time in nanoseconds on the member that received the request; the base for expirations shown to clients.
     package var time: Int64 = 0
     /// The auth resource to change with the JSON in `value`; nil for a change of keys.
     ///
-    /// If set, `path` is empty, so that an older release rejects the command as a change to the root of a tree.
+    /// If set, `path` is empty. An older release, which ignores this field, then rejects it as a change of the root.
     package private(set) var account: V2Account?
     /// The authenticated v2 user; nil for an anonymous client.
     package var login: V2Login?
@@ -176,7 +177,7 @@ package struct V2Login: WireMessage, Hashable {
 
 /// The result of a `V2Command`.
 package struct V2Response: WireMessage, Hashable {
-    /// The tree's index after the command.
+    /// The tree's index (API v2's counter of changes) after the command.
     package var index: Int64 = 0
     /// The event's JSON, or the cause of the error.
     package var body = Bytes()
@@ -240,7 +241,7 @@ package struct V2Response: WireMessage, Hashable {
 }
 
 extension V2Command {
-    /// The JSON-escaped size of the command's strings in its response and event, up to six times their raw size.
+    /// The size of the command's strings after JSON escaping, up to six times their raw size; not exact up to 1 KiB.
     package var escapedByteCount: Int {
         let count = path.count + value.count + previousValue.count
         guard count > 1 << 10 else { return count }

@@ -28,7 +28,7 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     package let code: Code
     /// The part of the request that caused the error, such as the key.
     package let cause: [UInt8]
-    /// The tree's index when the request failed; 0 if it failed before reaching the tree.
+    /// The tree's index (API v2's counter of changes) at the failure; 0 if the request never reached the tree.
     package let index: Int64
 
     package static let credentials = V2Error(.unauthorized, V2AccountRefusal.credentials.text)

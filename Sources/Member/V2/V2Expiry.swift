@@ -1,14 +1,14 @@
 // V2Expiry.swift: TTL expiry of API v2 nodes.
 // Belongs here: tree time, expiry. Never here: when expiry runs (Services/V2), formatting times (V2JSON.swift).
 //
-// Nodes expire by tree time. Each leader advances it by its own clock from the last persisted value, and it stops while
-// there is no leader. A wrong or jumping clock therefore never expires a key early; after a leader change, keys live
-// longer by the time that was not persisted.
+// Nodes expire by *tree time*, a clock that is stored with the tree. Each leader continues it from the last persisted
+// value using its own monotonic clock, and it stands still while there is no leader. A wrong or jumping wall clock
+// therefore never expires a key early. After a leader change, keys live longer by the time that was not persisted.
 
 internal import Etcd
 internal import Storage
 
-/// A command being executed, with its times resolved.
+/// A command being executed, with the current time and its TTL converted to tree time.
 struct V2Change {
     let path: V2Path
     let value: [UInt8]
@@ -43,7 +43,7 @@ struct V2Change {
 
 /// Tracks tree time during one leader's term.
 struct V2Clock {
-    /// A tree time and the leader's tick at that time; nil until the first command.
+    /// A tree time, and the leader's monotonic time at the same moment; nil until the first command.
     private var base: (time: Int64, tick: Tick)?
     /// Whether `written` has been loaded.
     private var hasBegun = false
@@ -60,7 +60,7 @@ struct V2Clock {
         V2Times(offset: written.offset, now: time(now) + written.offset)
     }
 
-    /// Returns the expiry in tree time for a TTL starting now; 0 (never) without a TTL or beyond `expiryMax`.
+    /// Returns the tree time at which a TTL that starts now ends; 0 (never) if there is no TTL or it is too long.
     func expiry(after seconds: UInt64?, _ now: Tick) -> Int64 {
         guard let seconds, let whole = Int64(exactly: seconds) else { return 0 }
         #if SIMULATION
@@ -77,10 +77,10 @@ struct V2Clock {
     /// Starts from a persisted state without a leader's clock, for log replay.
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
-    /// Continues the clock of the previous writer, whose last batch was discarded.
+    /// Continues the clock of the previous executor, which was replaced when its last batch was discarded.
     mutating func resume(from former: V2Clock) { base = former.base }
 
-    /// Starts from the persisted tree time on first use, and later persists the time whenever it lags too far.
+    /// Starts the clock from the persisted tree time on the first call; later calls persist it every `timeLagMax`.
     ///
     /// - Parameter requestTime: Unix time in nanoseconds on the member that received the request.
     mutating func begin(

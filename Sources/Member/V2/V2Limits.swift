@@ -6,7 +6,7 @@ package enum V2Limits {
     package static let eventsMax: Int64 = 1000
     /// The total size of retained events, which count toward the quota; the newest event is kept whatever its size.
     static let eventBytesMax = 64 << 20
-    /// The maximum number of path components, which bounds the recursion of listings.
+    /// A path must have fewer components than this, which bounds the recursion of listings.
     package static let depthMax = 512
     static let rowsPerRead = 256
     /// The maximum size of a listing, which is built in one step that blocks all other work.
@@ -17,14 +17,16 @@ package enum V2Limits {
     static let expiriesPerBatchMax = 500
     /// The bytes of values and events after which an expiry batch stops, because it must fit in one log entry.
     static let bytesPerExpiryMax = 1 << 20
-    /// The maximum lag of persisted tree time in nanoseconds; a leader change extends TTLs by up to this much.
+    /// How many nanoseconds the persisted expiry clock may lag; a leader change extends TTLs by up to this much.
     package static let timeLagMax: Int64 = 5_000_000_000
-    /// The latest expiry in Unix nanoseconds, with decades of headroom because leaderless periods postpone expiries.
+    /// The latest allowed expiry, in Unix nanoseconds.
+    ///
+    /// It is decades below `Int64.max`, so that it cannot overflow when periods without a leader postpone expiries.
     package static let expiryMax = Int64.max - (1 << 60)
     /// The ID of the unreachable parent that holds expired directories until their contents are removed.
     static let expiredDirectories: Int64 = 0
     /// The first directory ID that is not reserved for a root.
     package static let firstDirectory: Int64 = 16
-    /// The index of an unmodified tree, matching a new single-node etcd, which makes three internal changes.
+    /// The index (change counter) of a new tree; 3, because a new single-node etcd has made three internal changes.
     static let firstIndex: Int64 = 3
 }

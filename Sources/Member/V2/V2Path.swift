@@ -1,7 +1,7 @@
 // V2Path.swift: the path of an API v2 node, split into components.
 // Belongs here: parsing and normalizing. Never here: looking up nodes (V2Tree.swift).
 
-/// A path in one of the trees; names are bytes, for clients need not send UTF-8.
+/// A path in the tree of keys or the tree of users and roles; names are bytes, because clients need not send UTF-8.
 package struct V2Path: Hashable, Sendable {
     /// The two trees; the raw values are their root directory IDs, which are stored and sent to other members.
     package enum Root: Int64, Sendable {

@@ -50,14 +50,14 @@ package struct V2Reader {
         self.tables = tables
     }
 
-    /// The index of the last change.
+    /// Returns the tree's index, API v2's counter of changes.
     func index() throws(StorageError) -> Int64 {
         guard try tables.exist() else { return V2Limits.firstIndex }
         if let last = try tables.lastEvent() { return last }
         return try tables.state().firstIndex
     }
 
-    /// Returns the tree time conversion at `now`, given in Unix nanoseconds.
+    /// Returns the conversion from stored expiries to the times that clients see; `now` is in Unix nanoseconds.
     private func times(now: Int64) throws(StorageError) -> V2Times {
         V2Times(offset: try tables.exist() ? tables.state().offset : 0, now: now)
     }
@@ -119,7 +119,6 @@ package struct V2Reader {
         return V2Response(index: found.index, body: json.bytes, isCreated: false)
     }
 
-    /// Creates an error that carries the current index.
     func refusal(_ code: V2Error.Code, _ cause: [UInt8]) throws(V2Failure) -> V2Failure {
         .refused(
             V2Error(code, cause, at: try storingV2 { () throws(StorageError) in try index() }))
@@ -191,7 +190,7 @@ package struct V2Reader {
                 }
             }
             guard let end = rows.last?.name else { break }
-            // Hidden names are contiguous in sort order, so jump past them; only names above `skip` are still read.
+            // Hidden names start with "_" and so sort together: if this read ended among them, skip the rest.
             let skip: [UInt8] = [UInt8(ascii: "_"), 0xff, 0xff, 0xff, 0xff]
             last = V2Path.isHidden(end) && end.lexicographicallyPrecedes(skip) ? skip : end
         }
@@ -223,7 +222,8 @@ package struct V2Reader {
         let cleared = try storingV2 { () throws(StorageError) in
             let first = try tables.firstEvent()
             let last = if let first { first.index - 1 } else { try tables.state().firstIndex }
-            // If the tree was created here, the only missing events are etcd's internal ones, which no client sees.
+            // Indexes up to `firstIndex` stand for etcd's internal changes, which no client sees. If only those are
+            // missing, report them as cleared only when etcd would, after `eventsMax` changes.
             return last == V2Limits.firstIndex
                 ? max(0, try self.index() - V2Limits.eventsMax) : last
         }
@@ -234,7 +234,7 @@ package struct V2Reader {
         try storingV2 { () throws(StorageError) in try tables.forEachEvent(from: index, body) }
     }
 
-    /// Returns the persisted tree time and the earliest expiry; nil if no node has a TTL.
+    /// Returns the last persisted time and the earliest expiry, in tree time (V2Expiry.swift); nil if nothing expires.
     package func firstExpiry() throws(StorageError) -> (written: Int64, end: Int64)? {
         guard try tables.exist() else { return nil }
         let written = try tables.state().time

@@ -22,7 +22,7 @@ extension V2Tree {
     package func replay(
         _ command: V2Command, at time: Int64, expires: Int64, updatesDirectories: Bool
     ) throws(StorageError) -> Int {
-        // When etcd creates a node, it treats an expiry before 2000 as none, because a very long TTL overflows.
+        // Like etcd, treat a new node's expiry before the year 2000 as none: it comes from a TTL that overflowed.
         let makesNode = command.operation == .set || command.operation == .create
         let neverExpires =
             expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
@@ -65,7 +65,7 @@ extension V2Tree {
     /// 2000-01-01, in nanoseconds since 1970.
     private static let earliestExpiry: Int64 = 946_684_800_000_000_000
 
-    /// Consumes the index with which etcd creates the auth root before its first user; here that root always exists.
+    /// Replays etcd's creation of the auth root, which always exists here, by only advancing the index.
     private func makeAccounts(_ command: V2Command) throws(V2Failure) {
         try storingV2 { () throws(StorageError) in
             guard command.operation == .create,
@@ -83,7 +83,7 @@ extension V2Tree {
         }
     }
 
-    /// Consumes an index for a change that is invisible to clients.
+    /// Advances the tree's index (its counter of changes) for a change that is invisible to clients.
     package func skipIndex() throws(StorageError) {
         let index = if let lastIndex { lastIndex + 1 } else { try reader.index() + 1 }
         lastIndex = index

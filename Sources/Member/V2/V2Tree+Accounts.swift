@@ -56,7 +56,7 @@ extension V2Tree {
 
     private func put(_ requested: V2User, now: Tick) throws(V2Failure) -> V2Response {
         let former = try reader.user(requested.name)
-        // A request that lists roles is a create, even if the user exists.
+        // Treat the request as a create if it grants and revokes nothing, and either the user is new or it lists roles.
         guard requested.isUpdate || former != nil && (requested.roles ?? []).isEmpty else {
             return try create(requested, exists: former != nil, now: now)
         }
@@ -168,7 +168,7 @@ extension V2Tree {
             do throws(V2Failure) {
                 _ = try reader.node(at: account.path)
             } catch .refused(let error) where error.code == .keyNotFound {
-                // etcd first creates the parent of these nodes, which consumes an index.
+                // etcd first creates the parent of these nodes, so advance the change index by one to match it.
                 if account == .users {
                     try storingV2 { () throws(StorageError) in try skipIndex() }
                 }

@@ -11,7 +11,7 @@ package final class V2Tree {
     let reader: V2Reader
     /// The maximum number of nodes that one delete may remove.
     var removalsMax: Int
-    /// The cached index of the last change; nil until loaded.
+    /// The tree's index (API v2's counter of changes), cached; nil until loaded.
     var lastIndex: Int64?
     /// The cached total size of the retained events, and the oldest event; nil until loaded.
     private var eventBytes: Int?
@@ -31,7 +31,7 @@ package final class V2Tree {
         self.noteChange = noteChange
     }
 
-    /// Executes a command at the leader's tick `now`; a rejected command changes no node and gets an error response.
+    /// Executes a command; a rejected command changes no node and gets an error response.
     package func run(_ command: V2Command, now: Tick) throws(StorageError) -> V2Response {
         if try !tables.exist() {
             guard command.action == .put || command.action == .post else {
@@ -56,7 +56,7 @@ package final class V2Tree {
     }
 
     func isAuthEnabled() throws(StorageError) -> Bool {
-        // An anonymous caller is denied the root role exactly when auth is enabled.
+        // Test whether an anonymous caller is denied root access, which happens only while auth is enabled.
         let response = try respondingV2 { () throws(V2Failure) in
             try reader.check(.root, nil)
             return .empty
@@ -71,7 +71,7 @@ package final class V2Tree {
         do throws(V2Failure) {
             directory = try reader.node(at: V2Path(command.root, names: Array(names.dropLast())))
         } catch .refused {
-            // The command creates the directory, or fails for the same reason.
+            // There is no directory to count: the command will create it, or will fail on the same path error.
             return
         }
         guard directory.isDirectory else { return }
@@ -90,7 +90,7 @@ package final class V2Tree {
         }
     }
 
-    /// Changes one node, in either tree.
+    /// Executes a command on the node at `path`, which may be a key or an entry of the auth tree.
     func execute(
         _ command: V2Command, _ path: V2Path, now: Tick
     ) throws(V2Failure) -> V2Response {
@@ -101,7 +101,7 @@ package final class V2Tree {
                 expires: clock.expiry(after: command.timeToLive, now)))
     }
 
-    /// Executes a command whose times are already resolved.
+    /// Executes a command whose current time and expiry are already computed in `change`.
     func execute(_ command: V2Command, _ change: V2Change) throws(V2Failure) -> V2Response {
         guard change.path.names.count < V2Limits.depthMax else {
             throw try reader.refusal(
@@ -255,7 +255,7 @@ package final class V2Tree {
 
     /// Updates a key, or a directory's TTL.
     ///
-    /// etcd 3.5 rejects directories, contrary to its documentation; this follows etcd 3.4.
+    /// This follows etcd 3.4; etcd 3.5 refuses to update a directory, contrary to its documentation.
     private func update(_ change: V2Change) throws(V2Failure) -> V2Response {
         try refuseRoot(change.path)
         let former = try reader.node(at: change.path)
