@@ -1,6 +1,6 @@
 // V2Users.swift: API v2 authorization, and reads of users and roles.
 // Belongs here: access rules. Never here: changes (V2Tree+Accounts.swift), passwords (Services/V2), v3's users.
-// Source: etcd 3.5 with --enable-v2. Nothing is cached: each request reads a few rows from the state it runs on.
+// Source: etcd 3.5 with --enable-v2. Nothing is cached: each request reads its user and roles from the database.
 
 internal import Etcd
 internal import Storage
@@ -42,7 +42,7 @@ extension V2Reader {
         }
     }
 
-    /// The node that stores the auth flag; it holds `enabledValue` while auth is on.
+    /// The location of the v2 key that stores whether auth is enabled; its value is `enabledValue` if so.
     static let authFlagLocation = (
         parent: V2Path.Root.auth.rawValue, name: V2Account.authEnabled.path.names[0]
     )
@@ -85,7 +85,6 @@ extension V2Reader {
         return false
     }
 
-    /// The hash of a user's password; nil if there is no such user.
     package func passwordHash(of name: [UInt8]) throws(V2Failure) -> [UInt8]? {
         try user(String(decoding: name, as: UTF8.self)).map { Array($0.password.utf8) }
     }
@@ -211,7 +210,7 @@ extension V2Reader {
     }
 }
 
-/// Caches role JSON for one response, because many users may share a role.
+/// Caches the JSON of each role while one response is built, because many users may share a role.
 private struct ShownRoles {
     /// Role JSON by name; empty if the role is missing or invalid.
     private var found: [[UInt8]: [UInt8]] = [:]

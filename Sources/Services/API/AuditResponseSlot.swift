@@ -1,6 +1,6 @@
 // AuditResponseSlot.swift: passes the response to a write from the services to the audit log.
 // Belongs here: storing and decoding that response. Never here: the audit log's format (AuditRecord.swift).
-// One slot suffices: a call is audited before its `finish` returns, so the last stored response is always its own.
+// One slot suffices: a response is stored just before its call's `finish`, which audits the call before it returns.
 
 package import Etcd
 
@@ -19,7 +19,7 @@ package final class AuditResponseSlot {
         do throws(WireError) {
             return try AuditedResponse(decoding: response)
         } catch {
-            // The client cannot decode this response either, and reports the error.
+            // Nothing needs reporting here: the client fails to decode the same response, and reports the error.
             return nil
         }
     }
@@ -47,7 +47,7 @@ package struct AuditedResponse: WireDecodable {
 extension Method {
     /// Whether the response header carries the revision at which the call changed keys.
     ///
-    /// Lock and Campaign respond only on acquisition, which may be long after their key was put.
+    /// It is false for Lock and Campaign, which respond on acquisition, possibly long after they put their key.
     package var respondsWithWriteRevision: Bool {
         switch self {
         case .put, .deleteRange, .txn, .leaseRevoke, .unlock, .proclaim, .resign: true

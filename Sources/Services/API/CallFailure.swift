@@ -16,7 +16,7 @@ package struct CallFailure: Error, Equatable {
         status = error.status
     }
 
-    /// Maps a storage error during a read to a status; data that may be wrong is never served.
+    /// Maps a storage error during a read to the status that the client gets instead of possibly wrong data.
     init(_ error: StorageError) {
         switch error {
         case .corrupt, .corruptPage: status = EtcdError.corrupt.status

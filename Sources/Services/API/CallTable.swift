@@ -4,16 +4,17 @@
 internal import Calls
 internal import Member
 
-/// Waiting calls by ticket; confined to an event loop.
+/// Waiting calls by ticket, which the replica returns with each response; confined to an event loop.
 ///
-/// A reused slot gets a new generation, so a response that arrives after a timeout cannot match another call.
+/// A ticket names a slot and its generation. Reusing a slot increments the generation, so a response that arrives after
+/// its call has timed out cannot match another call.
 struct CallTable {
     /// How a response from the replica is delivered.
     enum Purpose {
         case unary
         /// One response of a keepalive stream, identified by the number of its request.
         case stream(KeepAliveStream, requestNumber: Int)
-        /// A login; the token is built from this secret, which only this member knows.
+        /// A login; the token for the client is built from this secret, which only this member knows.
         case login(secret: String)
         /// A physical compaction, whose client waits until the rows up to this revision are removed.
         case compaction(revision: Int64)
@@ -26,7 +27,7 @@ struct CallTable {
         var leaderlessPeriod: Int?
         var isProposal = false
         var deadline = Tick(milliseconds: 0)
-        /// The connection against which the request and its `byteCount` are counted.
+        /// The counters of the call's connection, which include this request and its `byteCount` until it is removed.
         var load: ConnectionLoad?
         var byteCount = 0
     }
@@ -45,9 +46,9 @@ struct CallTable {
     /// Registers a waiting call, and returns its ticket.
     ///
     /// - Parameters:
-    ///   - leaderlessPeriod: `SharedStatus.leaderlessPeriod` before the request is submitted.
+    ///   - leaderlessPeriod: identifies the current period without a leader; nil while a leader is known.
     ///   - isProposal: whether a failure for lack of a leader or quorum counts in the metric of failed proposals.
-    ///   - load: counts the request until it leaves the table, even if its client disconnects earlier.
+    ///   - load: the connection's counters; the request counts until it leaves the table, even after a disconnect.
     ///   - byteCount: the request's encoded size.
     mutating func insert(
         _ call: any ServiceCall, _ purpose: Purpose, deadline: Tick, leaderlessPeriod: Int? = nil,
@@ -122,8 +123,8 @@ struct CallTable {
 
 /// The pending requests of a keepalive stream, and whether its client has half-closed.
 ///
-/// The replica responds out of order, because some responses wait until this member has applied a lease's removal.
-/// Responses for one lease are delivered in request order (L3), and do not delay those for other leases.
+/// The replica responds out of order: a response for an expired lease waits until this member has applied its removal.
+/// This class delivers each lease's responses in request order (L3), without delaying those for other leases.
 package final class KeepAliveStream {
     private struct Request {
         let lease: Int64
@@ -136,7 +137,7 @@ package final class KeepAliveStream {
     var isHalfClosed = false
     /// All requests since the oldest one whose response is not yet delivered.
     private var requests: [Request] = []
-    /// The number of `requests[0]`.
+    /// The sequence number of `requests[0]` within the stream.
     private var oldestNumber = 0
 
     init(call: any ServiceCall) {

@@ -12,7 +12,7 @@ package protocol ClientCall: ServiceCall {
     var certificateCommonName: String? { get }
     /// The calling user; nil until the name has been looked up.
     var user: String? { get set }
-    /// The latest request message, if it is retained until the call finishes.
+    /// The latest request message; empty unless it is being kept until the call finishes.
     var lastMessage: [UInt8] { get set }
     /// The encoded size of all messages received from the client.
     var receivedBytes: Int { get }
@@ -23,7 +23,9 @@ package protocol ClientCall: ServiceCall {
 }
 
 extension ServiceCall {
-    /// Whether the call deletes the key of a canceled Lock or Campaign; refusing it would block other waiters.
+    /// Whether this is an internal call that deletes the key of a canceled Lock or Campaign.
+    ///
+    /// Such a call must not be refused, because the leftover key would block the other waiters.
     var isCleanup: Bool { (self as? InnerCall)?.isAwaited == false }
 
     /// The client's address, for logging.

@@ -69,15 +69,15 @@ final class ClusterService {
         try replicaClient.submit(call, .memberUpdate(request), message.count)
     }
 
-    /// Validates, sorts and deduplicates peer URLs, because they are compared in their stored form.
+    /// Validates peer URLs, then sorts and deduplicates them so that equal lists are stored, and compare, as equal.
     ///
-    /// etcd does not validate the URLs of an update, and so can store URLs that cannot be dialed.
+    /// Unlike etcd, this also validates the URLs of an update; etcd can store URLs there that cannot be dialed.
     private static func peerURLs(_ texts: [String]) throws(CallFailure) -> [String] {
         guard !texts.isEmpty else { throw CallFailure(.memberBadURLs) }
         do throws(ValueError) {
             var urls = Set<String>()
             for text in texts {
-                // In a comma-separated list, a URL with a comma would be read as two.
+                // Reject commas: URLs are also passed as comma-separated lists, where this one would be read as two.
                 guard !text.contains(",") else { throw ValueError(expected: "one URL") }
                 urls.insert(try EndpointURL(text).description)
             }

@@ -1,4 +1,4 @@
-// HashOperation.swift: HashKV, in steps: a checksum over the history that equals etcd's for the same history.
+// HashOperation.swift: computes HashKV in bounded steps: a checksum of the key history that equals etcd's.
 // Belongs here: which records count. Never here: reading them (ChangeCursor), their bytes (ChangeHasher).
 // Source: Rules.md M6.
 
@@ -6,20 +6,20 @@ internal import Etcd
 internal import Member
 internal import Storage
 
-/// A HashKV in progress, within one transaction of one reader.
+/// A HashKV in progress, which reads everything within one SQLite transaction.
 final class HashOperation {
     private static let changesPerStep = 5_000
 
     private let reader: KeyReader
     private let state: StoreView
     private let revision: Int64
-    /// The hash recorded by the compaction at the requested revision; nil if there is none.
+    /// If a compaction ran at the requested revision, the checksum that it recorded of the changes that it processed.
     private let compaction: CompactionHash?
     private let cursor: ChangeCursor
-    /// Searches for any key that was live at `revision`; nil once `hasLiveKeys` is known.
+    /// A cursor that checks whether any key existed at `revision`; nil once `hasLiveKeys` is known.
     private var live: RangeCursor?
     private var hasLiveKeys = false
-    /// Where `isIncluded` paused its search for the change under the cursor; nil if no search is paused.
+    /// Where `isIncluded` paused its walk back through the current key's versions; nil if no walk is paused.
     private var searchPosition: PackedRevision?
     private var checksum = RunningChecksum()
     private let hasher = ChangeHasher()
@@ -70,7 +70,7 @@ final class HashOperation {
             live.close()
             self.live = nil
         }
-        // If a search is paused, the cursor has to stay on the change that the search is for.
+        // Resume in place. If `isIncluded` was paused, the loop below must not advance past the change it is deciding.
         try cursor.resume()
         for _ in 0..<Self.changesPerStep {
             if searchPosition == nil, try !cursor.next() { return finish() }
@@ -103,8 +103,8 @@ final class HashOperation {
         cursor.close()
     }
 
-    // Excludes changes that a finished compaction would remove, even if their rows still exist. Returns nil if the
-    // search for a newer version of the key was paused.
+    // Whether the change at `position` counts toward the hash; nil if the step's budget ran out before that was known.
+    // Changes that a finished compaction would remove do not count, even if their rows still exist.
     private func isIncluded(
         _ position: PackedRevision, until bound: ReadBudget
     ) throws(StorageError) -> Bool? {
@@ -113,7 +113,8 @@ final class HashOperation {
             if ServerBug.hashCountsReplaced.isPlanted { return true }
         #endif
         guard cursor.record.isLive else { return false }
-        // etcd keeps the versions live at the requested revision or, if no key is live there, at the compacted one.
+        // Of the compacted changes, etcd hashes only the version of each key that was current at the requested
+        // revision. If no key at all existed at that revision, etcd uses the compacted revision instead.
         let keepsRequested = hasLiveKeys || compaction != nil
         let kept = PackedRevision.last(of: keepsRequested ? revision : state.compacted)
         if searchPosition == nil { searchPosition = try reader.record(of: cursor.key)?.revision }

@@ -1,4 +1,4 @@
-// HistoryService.swift: the times of revisions and the archive, for `martlet history`, `undo` and `backup`.
+// HistoryService.swift: the RPCs for key history and the backup archive, used by `martlet history`, `undo`, `backup`.
 // Belongs here: permissions. Never here: reading the history (Member/Range/ChangeScan.swift).
 
 internal import Etcd
@@ -50,7 +50,9 @@ final class HistoryService {
         }
     }
 
-    /// Whether the caller may take a snapshot, which reveals the same data as the archive.
+    /// Whether the caller may learn the archive's location.
+    ///
+    /// That takes the permission for a snapshot, because the archive reveals the same data.
     private func isRoot(_ call: any ServiceCall) -> Bool {
         do throws(CallFailure) {
             try auth.check(.snapshot, call)

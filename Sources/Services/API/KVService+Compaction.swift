@@ -22,7 +22,7 @@ extension KVService {
 
     /// Responds once the compacted rows are gone from this member's state.
     ///
-    /// Only a leader removes rows, so without one the call fails like a stream that requires a leader (G9).
+    /// Only a leader removes rows. So if there is none for too long, the call fails with "no leader" (G9).
     func respondWhenRowsRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
         leaderWatch.add(call)
         pollRowRemoval(call, revision: revision, message)
@@ -38,7 +38,7 @@ extension KVService {
         } catch {
             return replicaClient.end(call, error.status)
         }
-        // No rows are removed until an operator clears the CORRUPT alarm.
+        // Fail instead of waiting: no rows are removed until an operator clears the CORRUPT alarm.
         guard !context.status.isCorrupt else {
             return replicaClient.end(call, EtcdError.corrupt.status)
         }

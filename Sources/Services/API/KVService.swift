@@ -105,11 +105,11 @@ final class KVService {
         do throws(StorageError) {
             message = try request.key.withUnsafeBytes { (key) throws(StorageError) in
                 try context.store.readLiveKey(key) { state, record, value -> [UInt8]? in
-                    // Users or roles have just changed; the general path checks permissions again.
+                    // If users or roles have changed since the check above, use the general path, which checks again.
                     guard auth.isCurrent(state) else { return nil }
                     let returnedValue =
                         request.keysOnly ? UnsafeRawBufferPointer(rebasing: value[..<0]) : value
-                    // Fall back to a long read, which can wait for memory.
+                    // Without memory for the response, use the general path, which can wait for it.
                     guard context.memory.admits(response: key.count + returnedValue.count) else {
                         return nil
                     }
@@ -130,10 +130,11 @@ final class KVService {
         return true
     }
 
-    /// The response for a missing key; nil if the key was just created, or users or roles just changed.
+    /// The response for a key that the fast path did not find; nil if the request needs the general path after all.
     ///
-    /// A transaction is needed to learn the revision at which the key is missing. The read must not queue behind lists:
-    /// kube-apiserver reads such keys as a health check and to get the newest revision.
+    /// That is the case if the key was just created, or users or roles just changed. The lookup is repeated in a
+    /// transaction to learn the revision at which the key is missing. It must not queue behind long range reads,
+    /// because kube-apiserver reads missing keys as a health check and to get the newest revision.
     private func missingKeyResponse(_ key: Bytes) throws(CallFailure) -> [UInt8]? {
         return try context.reading { (reader, state) throws(StorageError) in
             guard auth.isCurrent(state) else { return nil }
@@ -168,7 +169,7 @@ final class KVService {
         try replicaClient.submit(call, .put(request), message)
     }
 
-    // The quota check, which raises an alarm, takes precedence over request validation (P6).
+    // A put over the quota skips validation: etcd checks the quota first, and raises its alarm even then (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
         guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
         return context.status.bytesInUse + cost > quota

@@ -1,6 +1,7 @@
 // LeaderWatch.swift: fails calls that require a leader when there is none, or when this member is stalled.
 // Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
-// Source: Rules.md G9. Go's client resumes a watch elsewhere after Unavailable, but abandons it after "no leader".
+// Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. The error matters: Go's
+// client resumes a watch on another member after any other Unavailable status, but abandons it after "no leader".
 
 internal import Etcd
 internal import Member
@@ -22,11 +23,11 @@ final class LeaderWatch {
 
     /// Whether there is a leader, or the last one was lost less than an election timeout ago.
     ///
-    /// A dead leader's clients reconnect in exactly that interval, and Go's client abandons a watch permanently after
-    /// "no leader". etcd's members keep reporting the dead leader for the same time.
+    /// The clients of a dead leader reconnect during that interval, and "no leader" would make Go's client abandon its
+    /// watches permanently. etcd avoids this too, because its members keep reporting the dead leader for as long.
     func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
-        // Go's client also requires a leader for keepalives, but a stalled member still forwards those.
+        // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.
         guard !status.isStalled || method == .leaseKeepAlive else { return false }
         return status.leader != 0
             || context.environment.now.since(status.leaderLost)
@@ -46,7 +47,7 @@ final class LeaderWatch {
             [self] in
             for call in takeLeaderless() { replicaClient.end(call, EtcdError.noLeader.status) }
             isCheckScheduled = !calls.isEmpty
-            // The checks stop, so the leader's return would go unnoticed: reset `leaderlessSince`.
+            // When the checks stop, reset `leaderlessSince`: nothing would clear it if a leader returned meanwhile.
             if isCheckScheduled { scheduleCheck() } else { leaderlessSince = nil }
         }
     }
@@ -71,8 +72,8 @@ final class LeaderWatch {
 
     /// Cancels all watches for as long as this member is stalled, because they would receive no events.
     ///
-    /// New watches are canceled once per election timeout, so that a client with no other endpoint does not retry in a
-    /// tight loop.
+    /// Watches opened later are not refused at once, but canceled once per election timeout. Otherwise a client with no
+    /// other endpoint would retry in a tight loop.
     func endWatches() {
         guard context.status.isStalled else { return }
         for call in takeWatches() { replicaClient.end(call, EtcdError.noLeader.status) }

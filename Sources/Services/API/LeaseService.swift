@@ -36,8 +36,8 @@ final class LeaseService {
         guard case .keepAlive(let stream) = call.work else {
             preconditionFailure("a keep-alive call without its stream")
         }
-        // Renew locally only if no earlier request is waiting for the replica, to keep responses in order, and only
-        // without auth, which requires a permission check on the lease's keys.
+        // Fast path: renew on this event loop. It is skipped if an earlier request still waits for the replica, whose
+        // response must come first. It is also skipped with auth, which needs a permission check on the lease's keys.
         if stream.pendingCount == 0, try !auth.isEnabled(),
             let ttl = context.status.sharedLeases.renew(request.id, now: context.environment.now)
         {
@@ -51,10 +51,10 @@ final class LeaseService {
         if isCongested(stream) { stream.call.pauseReceiving() }
     }
 
-    /// Whether a stream has to wait for responses before it is read again.
+    /// Whether to stop reading a stream until some of its pending keepalives have their responses.
     ///
-    /// A connection may have as many keepalives waiting as its event loop has slots left. One connection therefore gets
-    /// half of the slots, and several share them equally.
+    /// The event loop has `keepAlivesMax` slots for pending keepalives, and a busy connection may hold as many as are
+    /// still free. A single such connection therefore gets half of the slots, and several get equal shares.
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
         guard stream.pendingCount > 0 else { return false }
         guard stream.pendingCount < Self.keepAlivesPerStreamMax, context.memory.admits(response: 0)
@@ -87,10 +87,10 @@ final class LeaseService {
 }
 
 extension LongReads {
-    /// The lease list from local state; nil on the leader, where the replica responds.
+    /// Builds the lease list from local state; returns nil on the leader, which asks its replica instead.
     ///
-    /// Only the leader knows the exact order of expiry. A follower sorts by the last persisted remaining TTL; etcd's
-    /// followers guarantee no order.
+    /// Only the leader's replica knows the exact order of expiry. A follower sorts by the last persisted remaining TTL,
+    /// which is good enough because etcd's followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
         guard context.status.leader != context.identity.memberID else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()

@@ -1,5 +1,7 @@
 // LongRead.swift: a read that may take more than one turn of its event loop.
 // Belongs here: its state, and the queue for a reader. Never here: the steps (LongReads.swift).
+// A reader is one of the loop's few SQLite connections. Its open transaction pins one state of the database, which
+// keeps the old versions of changed pages in memory. A large response is sent in parts, as the client reads it.
 
 internal import Calls
 package import Etcd
@@ -20,9 +22,9 @@ package final class LongRead {
         case waiting
         /// Scans rows inside a transaction.
         case range(RangeOperation, LoopReader)
-        /// Sends a measured response, as parts of one message or as a stream of messages.
+        /// Sends a response whose rows have been scanned, as parts of one message or as a stream of messages.
         ///
-        /// The reader pins the state that was measured; if it is nil, rows are read from the newest state.
+        /// The reader pins the state that was scanned; if it is nil, the same rows are fetched from the newest state.
         case parts(RangeOperation, LoopReader?)
         case hash(HashOperation, LoopReader)
         case leases(LeaseKeyCheck, LoopReader)
@@ -47,7 +49,6 @@ package final class LongRead {
     /// When the read got its reader.
     var openedNanoseconds: Int64 = 0
 
-    /// Whether the response is a stream of messages.
     var isStream: Bool {
         if case .rangeStream = work { return true }
         return false
@@ -97,14 +98,14 @@ struct LongReadQueue {
     /// The maximum queue length; further reads are refused as "too many requests".
     static let countMax = 1000
 
-    /// `RouterLimits.partsHeldBytesMax`.
+    /// The memory that responses in parts may hold before large reads must wait (`RouterLimits.partsHeldBytesMax`).
     private let heldBytesMax: Int
     /// A client that reads nothing for this long is stalled, and is canceled if other reads need its resources.
     static let stallTimeoutMilliseconds: UInt64 = 30_000
 
-    /// How often a read that pins a state checks the memory of page versions, in milliseconds: writes may wait for it.
+    /// How often a read checks whether it pins too many old pages; often, because writes may wait for that memory.
     static let checkMilliseconds: UInt64 = 100
-    /// The maximum of concurrent snapshots per event loop; each occupies a reader slot of the page store.
+    /// The maximum number of concurrent snapshots per event loop; each takes one of the page store's reader slots.
     static let snapshotsMax = 16
 
     private var reads: [LongRead] = []
@@ -112,7 +113,7 @@ struct LongReadQueue {
     private var sending: [(read: LongRead, heldBytes: Int)] = []
     private var heldBytes = 0
     private(set) var snapshots: [LongRead] = []
-    /// Memory for keeping encoded parts, so that their rows need not be read twice.
+    /// The memory budget for parts that are encoded during the scan, which saves reading their rows again to send them.
     let partsBudget: PartsBudget
 
     init(_ limits: RouterLimits) {

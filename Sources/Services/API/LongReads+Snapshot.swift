@@ -8,7 +8,7 @@ internal import Member
 internal import Storage
 
 extension LongReads {
-    /// Pins the state of a snapshot, and then checks the caller on a state that is at least as new.
+    /// Opens a snapshot, and then checks the caller's permission on a state that is at least as new as the snapshot.
     func openSnapshot(
         _ format: SnapshotFormat, for call: any ServiceCall
     ) throws(CallFailure) -> SnapshotOperation {
@@ -19,10 +19,11 @@ extension LongReads {
             context.store.report(error)
             throw CallFailure(error)
         }
-        // Tokens are ignored while v3 auth is off, so only a certificate can identify a v2 user.
+        // While v3 auth is off, API v2's auth may still guard the snapshot. Tokens are then ignored, so only a
+        // certificate can identify the v2 user.
         let name = auth.settings.trustsCertificates ? call.credentials.commonName : nil
         let (view, isV2Open) = try context.reading { (keys, view) throws(StorageError) in
-            // A snapshot in etcd's format contains no v2 keys or users.
+            // A snapshot in etcd's format contains no v2 keys or users, so it needs no v2 check.
             guard format == .sqlite else { return (view, true) }
             let refusal = try respondingV2 { () throws(V2Failure) in
                 let login = name.map { V2Login(name: $0.utf8Bytes, hash: []) }
@@ -39,7 +40,7 @@ extension LongReads {
         return operation
     }
 
-    /// Reserves memory for a snapshot, or refuses it without queueing: the running downloads may take hours.
+    /// Reserves memory for a snapshot or refuses it; it is not queued, because the running downloads may take hours.
     func admit(snapshot read: LongRead) throws(CallFailure) {
         let bytes = context.limits.snapshotBytes
         func fits() -> Bool {
@@ -73,11 +74,11 @@ extension LongReads {
             + "certificate of a v2 user with the role root, or a scheduled backup (--martlet-backup-dir)"
     )
 
-    /// Reads a part and sends until the client's buffer is full; then reschedules itself.
+    /// Reads the next piece of the snapshot, sends until the client's buffer is full, and schedules the next step.
     func advance(
         snapshot read: LongRead, _ operation: SnapshotOperation
     ) throws(StorageError) {
-        // `RequestRouter.drained` resumes the snapshot.
+        // If the client's buffer is full, stop; `RequestRouter.drained` resumes the snapshot once it has emptied.
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         guard context.memory.admits(response: 0) else {
             return waitForMemory(read) { [self] in context.memory.admits(response: 0) }
@@ -97,13 +98,15 @@ extension LongReads {
         read.call.finish(.ok)
     }
 
-    /// Periodically cancels a snapshot that pins too much memory, because a slow client can prolong it without limit.
+    /// Periodically checks a snapshot, and cancels it if it keeps too many old page versions in memory.
+    ///
+    /// Those versions accumulate for as long as the download lasts, which a slow client can prolong without limit.
     func monitor(snapshot read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .snapshot(let operation) = read.phase else { return }
             let isStalled = read.isStalled(now: context.environment.now)
             let limit = context.limits.snapshotOverlayBytesMax
-            // Writes may be throttled for a snapshot that makes progress, but not for a stalled one.
+            // Near the limit, writes are throttled. A client that has stopped reading is canceled well before that.
             if operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) {
                 context.note(.oldState, of: read.call)
                 return replicaClient.end(read.call, Self.snapshotTooSlow)

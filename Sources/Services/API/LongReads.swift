@@ -1,7 +1,9 @@
 // LongReads.swift: runs reads in steps, between which the event loop serves its other calls.
 // Belongs here: readers, steps, back-pressure.
 // Never here: what a step reads (Member/Range, HashOperation), snapshots (LongReads+Snapshot.swift).
-// Source: Rules.md R8, M6, M8. A large list neither starves other calls nor is held in memory.
+// Source: Rules.md R8, M6, M8. A large list (range read) neither starves other calls nor is held in memory: it is
+// scanned in steps, and its response is then sent in parts. Each read needs a reader, one of the loop's few SQLite
+// connections. The reader's transaction pins one state, which keeps old versions of changed pages in memory.
 
 internal import Calls
 internal import Etcd
@@ -14,7 +16,6 @@ package final class LongReads {
     let replicaClient: ReplicaClient
     let auth: LoopAuth
     let pacer: ReadPacer
-    /// Reads that wait for a free reader.
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
 
@@ -67,7 +68,8 @@ package final class LongReads {
     /// Returns nil if all readers are busy.
     private func checkOut() throws(StorageError) -> LoopReader? {
         var reader = try context.store.checkOut()
-        // Take the reader from the slowest response in parts, so that a slow client cannot block new reads.
+        // If none is free, take the reader of the slowest response in parts, so that a slow client cannot block new
+        // reads. That response continues without a reader.
         if reader == nil, let slowest = queue.slowestWithReader {
             releaseReader(slowest)
             reader = try context.store.checkOut()
@@ -96,7 +98,6 @@ package final class LongReads {
         case .snapshot(let format):
             snapshot = try openSnapshot(format, for: read.call)
             try admit(snapshot: read)
-        // An internal read needs no permission check.
         case .range: break
         }
         do throws(StorageError) {
@@ -110,7 +111,7 @@ package final class LongReads {
                 read.phase = .leases(check, reader)
             case .snapshot:
                 guard let snapshot else { preconditionFailure("a snapshot that was not opened") }
-                // A snapshot can take very long, so it has its own connection; return this reader for lists.
+                // A snapshot can take very long, so it has its own connection, and this reader is free for other reads.
                 checkIn(reader)
                 read.phase = .snapshot(snapshot)
                 queue.beginSnapshot(read)
@@ -123,7 +124,7 @@ package final class LongReads {
         }
     }
 
-    /// Periodically limits the reader and memory that a slow client can hold with a response in parts.
+    /// Periodically checks a response in parts, so that a slow client cannot hold its reader or memory indefinitely.
     private func monitor(parts read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .parts(_, let reader) = read.phase else { return }
@@ -132,7 +133,7 @@ package final class LongReads {
                 return replicaClient.end(
                     read.call, context.refusal(.slowClient, of: read.call).status)
             }
-            // Half of a snapshot's limit: this read can continue unpinned, so it must not throttle writes.
+            // Unpin at half of a snapshot's limit, before writes are throttled: this read can go on without its reader.
             let limit = context.limits.snapshotOverlayBytesMax / 2
             if let reader, isStalled || reader.isTooOld(overlayBytesMax: limit) {
                 releaseReader(read)
@@ -144,7 +145,7 @@ package final class LongReads {
 
     /// Takes the reader away from a response in parts, which then finds its rows by revision in the newest state.
     ///
-    /// The response fails only if a compaction removes one of those rows, which must have been overwritten since.
+    /// The response then fails only if one of its remaining keys is changed, and a compaction removes the old version.
     private func releaseReader(_ read: LongRead) {
         guard case .parts(let operation, let reader?) = read.phase else { return }
         read.phase = .parts(operation, nil)
@@ -229,9 +230,9 @@ package final class LongReads {
         schedule(read)
     }
 
-    /// Whether a running scan pins more page versions than a snapshot may.
+    /// Whether a running scan keeps more old page versions in memory than a snapshot may.
     ///
-    /// Dirty pages do not count: they stay in memory until the next checkpoint anyway.
+    /// Pages that await a checkpoint do not count, because they would stay in memory without this scan.
     private func pinsTooMuchMemory(_ read: LongRead) -> Bool {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader):
@@ -277,7 +278,7 @@ package final class LongReads {
         switch progress {
         case .more:
             charge(read, bytes: operation.chargedBytes)
-            // Lists that each fit in memory may exceed the budget together.
+            // Refuse a large list if memory has run out: lists that each fit may exceed the budget together.
             guard operation.heldBytes > ClientMemory.smallBytesMax,
                 !context.memory.admits(response: 0)
             else { return }
@@ -343,7 +344,7 @@ package final class LongReads {
     ) throws(StorageError) {
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         let bytes = min(read.unsentBytes, Self.partsBufferedMax)
-        // Sending an encoded part takes no further memory.
+        // A part that was encoded during the scan is already charged, so it need not wait for memory.
         guard operation.hasEncodedPart || admits(part: bytes, of: read) else {
             return waitForMemory(read) { [self] in admits(part: bytes, of: read) }
         }

@@ -19,8 +19,7 @@ package final class LoopContext {
     let memory: MemoryAccount
     /// Reads that wait for memory for their responses.
     let memoryQueue: MemoryQueue
-    /// Produces an encoded `ClusterReport`, and calls back in a later turn of this loop; nil if reports are
-    /// unsupported.
+    /// Builds an encoded `ClusterReport` and calls back with it in a later turn; nil if reports are unsupported.
     package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
     /// The cluster ID as text, which every API v2 response carries.
     package private(set) lazy var clusterIDText = identity.clusterID.idText
@@ -53,7 +52,7 @@ package final class LoopContext {
     /// A response header for the newest revision published on this member.
     var newestHeader: ResponseHeader { header(revision: max(1, status.revision)) }
 
-    /// Reads the store, reporting its errors.
+    /// Runs `body` in a read transaction; a storage error is reported to the member and also fails the call.
     package func reading<Result>(
         _ body: (KeyReader, StoreView) throws(StorageError) -> Result
     ) throws(CallFailure) -> Result {
@@ -79,19 +78,21 @@ package struct RouterLimits: Sendable {
     /// `--quota-backend-bytes`, as Status reports it.
     package var quotaBytes: Int64?
     package var auth: AuthSettings
-    /// The bytes of pinned page versions above which a slow snapshot or long read is canceled.
+    /// The bytes of old page versions that a slow snapshot or long read may keep in memory before it is canceled.
     var snapshotOverlayBytesMax: Int
-    /// The memory that responses sent in parts may hold; above it, only small reads and snapshots start.
+    /// The memory that large responses may hold while they are sent in parts; above it, other large reads must wait.
     ///
-    /// The default suffices for one list of ten million keys, or ten lists of a million.
+    /// The default suffices for one list (range read) of ten million keys, or ten lists of a million.
     var partsHeldBytesMax = 80 << 20
-    /// The memory for encoded parts, which saves reading rows twice; by default four lists of 10,000 keys of 1 kB.
+    /// The memory for keeping parts of large responses encoded, so that their rows need not be read a second time.
+    ///
+    /// The default suffices for four lists of 10,000 keys of 1 kB.
     var partsEncodedBytesMax = 40 << 20
     /// The memory that one list may use to sort its rows.
     var listBytesMax = Int.max
     /// The maximum size of a response that cannot be sent in parts.
     var responseBytesMax = RangeLimits.unsplitResponseBytesMax
-    /// The maximum of pending keepalives, shared by all connections of one event loop.
+    /// The maximum number of pending keepalives, shared by all connections of one event loop.
     var keepAlivesMax = MemoryBudget().keepAlivesMax(loops: 1)
     /// The memory charged for one snapshot download.
     var snapshotBytes = 0
@@ -133,6 +134,6 @@ package struct RouterLimits: Sendable {
     /// The maximum encoded size of a request message (G12).
     package var receiveMessageBytesMax: Int { requestBytesMax + 524_288 }
 
-    /// The bytes that etcd's proposal adds to a request: the proposal ID and the field tags (G12).
+    /// The bytes that etcd adds to a request (proposal ID and field tags) before it checks the size limit (G12).
     static let proposalOverheadBytes = 21
 }

@@ -37,7 +37,7 @@ package protocol LoopEnvironment: AnyObject {
 }
 
 extension LoopEnvironment {
-    /// Work takes no time in a simulation.
+    /// This and the following defaults suit the simulator, in which work takes no time.
     var processorMilliseconds: UInt64 { 0 }
 
     var wallClockNanoseconds: Int64 { wallClockSeconds * 1_000_000_000 }

@@ -140,7 +140,7 @@ final class MaintenanceService {
                 && numbers.allSatisfy { !$0.isEmpty && UInt32($0) != nil }
             throw CallFailure(isVersion ? .invalidDowngradeVersion : .wrongDowngradeVersionFormat)
         case .cancel:
-            // There is no downgrade to cancel; etcd 3.6 logs that, and still reports success to the client.
+            // Report success although there is no downgrade to cancel, as etcd 3.6 does (it only logs the fact).
             var writer = ProtoWriter()
             writer.downgradeResponse(
                 context.header(revision: context.status.revision), version: Product.clusterVersion)

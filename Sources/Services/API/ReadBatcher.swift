@@ -1,6 +1,7 @@
 // ReadBatcher.swift: lets the linearizable reads of one event loop share read index requests.
 // Belongs here: which read joins which request. Never here: getting the index (Replica+Reads.swift), reading.
-// Source: Rules.md G7; thesis §6.4. Invariant: a read joins only a request that the replica receives after it arrived.
+// Source: Rules.md G7; thesis §6.4. Invariant: a read shares only a request that the replica receives after the read
+// arrived. An earlier request could return an index from before a write that the read must see.
 
 internal import Member
 
@@ -14,16 +15,16 @@ struct ReadBatcher {
         let deadline: Tick
     }
 
-    /// A slot that `CallTable` never uses, so a read index ticket cannot match a call.
+    /// The slot number in every read index ticket; `CallTable` never uses it, so such a ticket cannot match a call.
     private static let slot = UInt32.max
 
-    /// The maximum of requests in flight per loop; further reads share the next request.
+    /// The maximum number of requests in flight per loop; further reads wait and share the next request.
     static let requestsMax = 64
 
     /// Reads that share one read index request.
     private struct Group {
         let number: UInt32
-        /// The turn in which the request is submitted and reads may still join; nil if it is not submitted yet.
+        /// The turn in which the request was submitted, and until whose end reads may join; nil if not yet submitted.
         var turn: UInt64?
         var reads: [Read]
     }
@@ -31,8 +32,8 @@ struct ReadBatcher {
     private let loop: Int32
     /// The groups, oldest first.
     ///
-    /// A group stays until its response arrives, even if all its reads have expired. This bounds the requests queued at
-    /// the replica, however long there is no leader.
+    /// A group stays until its response arrives, even if all its reads have expired. It thus keeps counting toward
+    /// `requestsMax`, so that requests cannot pile up at the replica while there is no leader.
     private var groups: [Group] = []
     private var lastNumber: UInt32 = 0
     private(set) var count = 0

@@ -1,18 +1,18 @@
 // ReadPacer.swift: keeps pipelined local reads from occupying their event loop or exhausting its memory.
 // Belongs here: timing and postponing reads. Never here: reads that wait for a read index (ReplicaClient.swift).
-// Why: near keys of 1 MiB a lookup takes milliseconds, and one read from a socket may hold a thousand requests.
+// Why: a lookup among keys of 1 MiB takes milliseconds, and one read from a socket may hold a thousand requests.
 
 internal import Calls
 internal import Etcd
 internal import Member
 
-/// Confined to its event loop.
+/// Runs reads at once or in later steps, between which the loop polls its connections; confined to its event loop.
 final class ReadPacer {
     typealias Read = () throws(CallFailure) -> Void
 
     private let context: LoopContext
     private let replicaClient: ReplicaClient
-    /// The duration of the reads since the last step, in milliseconds.
+    /// The time spent on reads since the last step reset this counter, in milliseconds.
     private var busyMilliseconds: UInt64 = 0
     private var isScheduled = false
     private var waiting: [(call: any ServiceCall, read: Read)] = []
@@ -31,9 +31,10 @@ final class ReadPacer {
         waiting = []
     }
 
-    /// Runs a read immediately; returns false, without running it, if other connections need their turn first.
+    /// Runs a read immediately; returns false, without running it, if other connections must be served first.
     ///
-    /// A reset of `busyMilliseconds` is scheduled at half of the limit, so ordinary load never postpones a read.
+    /// Reads are postponed after twice `stepMilliseconds` of work. The step that resets the counter is scheduled at
+    /// half of that, so under ordinary load it runs in time and no read is postponed.
     @inline(__always)
     func runNow<Failure: Error>(_ read: () throws(Failure) -> Void) throws(Failure) -> Bool {
         guard busyMilliseconds < 2 * Self.stepMilliseconds else { return false }

@@ -27,7 +27,8 @@ final class ReadTxns {
 
     /// Runs a read-only transaction immediately, or in a later step if it may take long.
     ///
-    /// A client may pipeline a thousand transactions, and a single one can use up a whole step.
+    /// Between steps the event loop serves its other connections. Without that, a client that pipelines a thousand
+    /// transactions, each of which can take as long as a whole step, would block the loop.
     func begin(
         _ call: any ServiceCall, _ request: TxnRequest, _ byteCount: Int
     ) throws(CallFailure) {
@@ -64,7 +65,7 @@ final class ReadTxns {
         }
     }
 
-    /// The fixed cost of a transaction, in units of `KeyReader.work`.
+    /// The fixed cost of a transaction, in the unit by which `KeyReader.work` measures the effort of reading.
     private static let workMin = 1_000
 
     /// Runs a read-only transaction on local state (T4); returns its cost in units of `KeyReader.work`.
@@ -74,7 +75,7 @@ final class ReadTxns {
         var refusal: EtcdError?
         var failure: CallFailure?
         var work = 0
-        // If memory is short, limit the response to a small size; a larger one is retried later.
+        // If memory is short, allow only a small response. If it turns out larger, retry when there is memory.
         let responseBytesMax = context.limits.responseBytesMax
         let bytesMax = context.memory.admitsLarge() ? responseBytesMax : ClientMemory.smallBytesMax
         let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in

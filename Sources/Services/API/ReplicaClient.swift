@@ -10,7 +10,7 @@ internal import Member
 package final class ReplicaClient {
     private let context: LoopContext
     private let auth: LoopAuth
-    /// Called for each call that the server fails, because the transport reports only cancellations by the client.
+    /// Releases the work of each call that the server fails; the transport reports only cancellations by clients.
     var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
     private var table: CallTable
     private var reads: ReadBatcher
@@ -52,7 +52,7 @@ package final class ReplicaClient {
         call.finish(.ok)
     }
 
-    /// Sends the response to a read; without memory for it, discards it and calls `retry` once there is some.
+    /// Sends the response to a read; if memory is too short to buffer it, discards it and calls `retry` later.
     func respond(
         to call: any ServiceCall, with message: [UInt8], orLater retry: @escaping ReadPacer.Read
     ) {
@@ -108,7 +108,7 @@ package final class ReplicaClient {
         try submit(call, body, message.count, encoded: message, purpose: purpose)
     }
 
-    /// Submits a request that this member created or modified.
+    /// Submits a request of `byteCount` bytes; `encoded` is empty if this member created or modified the request.
     func submit(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ byteCount: Int,
         encoded: [UInt8] = [], purpose: CallTable.Purpose = .unary
@@ -116,16 +116,16 @@ package final class ReplicaClient {
         try refuseIfStalled(call, body)
         guard byteCount + RouterLimits.proposalOverheadBytes <= context.limits.requestBytesMax
         else {
-            // Otherwise the cause is --max-request-bytes, and more memory would not help.
+            // Report a memory shortage only if the memory budget, not --max-request-bytes, is the binding limit.
             if context.limits.requestBytesMax >= context.limits.responseBytesMax {
                 context.note(.tooLarge, of: call)
             }
             throw CallFailure(.requestTooLarge)
         }
-        // A login is authenticated by its password; the token that Go's client sends along may have expired.
+        // Ignore the token of a login: the password authenticates it, and Go's client may send an expired token.
         var principal = Principal.anonymous
         if case .login = purpose {} else { principal = try auth.principal(of: call.credentials) }
-        // High-priority requests have reserved slots, and do not count against their connection.
+        // High-priority requests have reserved slots in the replica's queue, so their connection's load is ignored.
         let kind = body.kind
         let load = kind.isHighPriority ? nil : call.load
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
@@ -139,8 +139,8 @@ package final class ReplicaClient {
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
         (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
-        // The request expires more than one replica turn before the call times out, so that it cannot take effect after
-        // the client was told to retry.
+        // Make the request expire at the replica more than one replica turn before the call times out. Otherwise it
+        // could still take effect after the client was told to retry.
         let expires = context.environment.now.advanced(
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
@@ -150,7 +150,7 @@ package final class ReplicaClient {
     }
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
-        // Calls of a lightly loaded connection are bounded by the transport and by the replica's queue.
+        // A connection with few pending requests is always admitted; the transport and the replica's queue bound those.
         guard
             call.load?.isLightlyLoaded ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
                 || call.isCleanup
@@ -165,10 +165,10 @@ package final class ReplicaClient {
         waitingBytes = bytes
     }
 
-    /// Refuses a request while this member is stalled: the leader would execute it, but this member could not respond
-    /// without applying it.
+    /// Refuses a request while this member is stalled, which means that it cannot catch up with the committed log.
     ///
-    /// Keepalives and cleanup calls are exempt: a renewal needs nothing applied, and cleanup needs no response.
+    /// The leader would execute the request, but this member responds only after applying the result. Keepalives are
+    /// exempt because they need nothing applied, and so are cleanups of canceled locks, whose response no one awaits.
     private func refuseIfStalled(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
@@ -277,7 +277,7 @@ package final class ReplicaClient {
         _ work: @escaping @Sendable () -> [UInt8]?,
         then next: @escaping ([UInt8]?) throws(CallFailure) -> Void
     ) throws(CallFailure) {
-        // Joining lets the slot learn when the call is canceled.
+        // Attach the call to the slot, so that the slot learns when the call is canceled.
         slot?.join(call)
         let job: @Sendable () -> [UInt8]? = {
             guard let slot else { return work() }
@@ -320,7 +320,8 @@ package final class ReplicaClient {
     }
 
     // As in etcd, the error depends on whether there is a leader (G8). Go's client retries even writes after a
-    // server-side DeadlineExceeded, so that code is used only if no leader can have executed the request.
+    // server-side DeadlineExceeded. That code is therefore used only if there has been no leader since the request was
+    // submitted, so that the request cannot have been executed.
     private func timeoutError(_ purpose: CallTable.Purpose, _ leaderlessPeriod: Int?) -> EtcdError {
         switch purpose {
         case .unary, .login, .compaction:

@@ -9,7 +9,7 @@
 internal import Etcd
 internal import Member
 
-/// Calls whose token this member does not know yet, with the messages received since.
+/// Calls whose token may belong to a login that this member has not applied yet, with their queued messages.
 struct WaitingCalls {
     private struct Waiting {
         let call: any ServiceCall
@@ -30,7 +30,7 @@ struct WaitingCalls {
 
     /// Queues a message behind the call's earlier messages.
     ///
-    /// - Throws: if the queue is full; the limit is needed because forged tokens end up here too.
+    /// - Throws: if the queue is full. It needs a limit because anyone can send an unknown token.
     mutating func add(
         _ message: [UInt8], of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) {
@@ -93,7 +93,7 @@ extension RequestRouter {
             guard method == .watch else { throw CallFailure(.invalidAuthToken) }
             caller = nil
         case .pending:
-            // After "no leader", which other methods get, a client would abandon the watch.
+            // Refuse a watch with "stopped". The wait below would fail with "no leader", on which clients abandon it.
             if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
@@ -108,7 +108,8 @@ extension RequestRouter {
         return true
     }
 
-    // A bad token refuses only the watch, in a watch response, and the stream stays open (W20).
+    // Identifies the caller. A watch stream with a bad token counts as anonymous instead of failing: the stream stays
+    // open, and each watch on it is refused in a watch response (W20).
     private func authenticate(
         of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) -> LoopAuth.Authentication {

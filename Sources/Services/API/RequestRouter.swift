@@ -106,7 +106,7 @@ package final class RequestRouter {
 
     /// Passes a message to its service, after the access checks that apply on arrival.
     ///
-    /// - Parameter mayWait: whether the message may wait for an unknown token; false on the second attempt.
+    /// - Parameter mayWait: whether the message may wait for its token's login to be replicated; false once it has.
     func dispatch(
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {
@@ -120,7 +120,7 @@ package final class RequestRouter {
     /// A learner serves only status, snapshots and local reads (K8).
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
         switch method {
-        // Health checks are refused, so that load balancers exclude learners.
+        // Health checks are deliberately not listed here, so that load balancers exclude learners.
         case .status, .snapshot, .report: return
         case .query:
             let request: QueryRequest = try MethodHandler.decode(message, for: method)
@@ -142,7 +142,7 @@ package final class RequestRouter {
         finishIfDone(work)
     }
 
-    /// Finishes a half-closed stream if it is done, unless some of its messages still wait for their token.
+    /// Finishes a half-closed stream if it is done, unless some of its messages are still queued in `waiting`.
     func finishIfDone(_ work: CallWork) {
         switch work {
         case .watch(let stream) where !waiting.contains(stream.call):
@@ -173,7 +173,7 @@ package final class RequestRouter {
     package func drained(_ work: CallWork) {
         switch work {
         case .watch(let stream): watches.hub.drained(stream)
-        // Scheduled for later, because a fast client would otherwise monopolize the event loop.
+        // Only schedule the read: continuing it now would let a fast client monopolize the event loop.
         case .read(let read): reads.schedule(read)
         case .query(let operation): queries.advance(operation)
         case .observation(let observation): observation.drained()

@@ -7,13 +7,13 @@ package import Member
 /// One call, confined to its event loop.
 package protocol ServiceCall: AnyObject {
     var credentials: Credentials { get }
-    /// The pending requests of the call's connection; nil if the call has no connection.
+    /// The counters of pending requests on the call's connection; nil if the call has no connection.
     var load: ConnectionLoad? { get }
     /// The client's deadline; nil if the client set none.
     var expires: Tick? { get }
     /// The state that the services attach to the call.
     var work: CallWork { get set }
-    /// The charge for a large request, which lasts as long as anything refers to the call.
+    /// The memory charged for a large request; it is released when nothing refers to the call anymore.
     var charge: MemoryCharge? { get set }
     /// Bytes accepted by `send` that the client has not read yet.
     var bufferedBytes: Int { get }

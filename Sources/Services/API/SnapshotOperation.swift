@@ -1,13 +1,13 @@
-// SnapshotOperation.swift: Maintenance.Snapshot: the store as of one moment, in chunks, with a checksum at the end.
+// SnapshotOperation.swift: produces the messages of Maintenance.Snapshot: a copy of the store, then its checksum.
 // Belongs here: framing, and choosing the format. Never here: the file's contents (Storage, EtcdExporter),
 // back-pressure (LongReads+Snapshot.swift).
-// Source: Rules.md M8: chunks of 32 KiB, then the SHA-256 of all of them; length mod 512 = 32.
+// Source: Rules.md M8: chunks of 32 KiB, then the SHA-256 of all of them, so that the total length mod 512 is 32.
 
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// A snapshot in progress, which pins its state until everything is read; confined to its event loop.
+/// A snapshot in progress, which pins (retains) one database state until it is read; confined to its event loop.
 final class SnapshotOperation {
     private enum Source {
         /// An SQLite file whose values are stored in full, without compression or deltas.
@@ -26,7 +26,7 @@ final class SnapshotOperation {
     /// The read buffer, whose first `sentBytes` bytes have been sent.
     private var content: [UInt8] = []
     private var sentBytes = 0
-    /// The bytes of the file left to send, without the checksum; nil while the file is being measured.
+    /// The bytes of the file left to send, without the checksum; nil until a first pass has computed the file's size.
     private var remaining: UInt64?
 
     init(pages: PageStore, format: SnapshotFormat) throws(StorageError) {
@@ -37,7 +37,7 @@ final class SnapshotOperation {
             let reader = try LoopReader(try pages.openReader())
             do throws(StorageError) {
                 try reader.open()
-                // Suspend the reader now: if the client reads nothing, the first step never runs.
+                // Suspend the transaction now, to free its memory: if the client reads nothing, no step ever does that.
                 try reader.readResumable { _ in }
             } catch {
                 throw reader.explain(error)
@@ -67,7 +67,7 @@ final class SnapshotOperation {
         }
     }
 
-    /// Reads a bounded part.
+    /// Reads a bounded amount of the file into the buffer, or continues to compute the file's size.
     func step() throws(StorageError) {
         content.removeSubrange(..<sentBytes)
         sentBytes = 0
@@ -100,7 +100,6 @@ final class SnapshotOperation {
         }
     }
 
-    /// Unpins the state.
     func close() {
         source = nil
     }
