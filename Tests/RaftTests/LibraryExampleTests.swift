@@ -27,25 +27,25 @@ struct ThreeMembers {
         }
     }
 
-    /// Hands one input to a member, and does what it asks for in the order of the contract.
+    /// Steps a member with one input, and performs the effects in the order of the contract.
     @discardableResult
-    mutating func step(_ place: Int, _ input: Input) -> ProposalOutcome? {
-        let effects = machines[place].node.step(input)
+    mutating func step(_ member: Int, _ input: Input) -> ProposalOutcome? {
+        let effects = machines[member].node.step(input)
         network += effects.sendNow
         if effects.needsSave {
             // On a real disk: one atomic write and a sync.
             if let kept = effects.truncateAfter {
-                machines[place].log.removeAll { $0.id.index > kept }
+                machines[member].log.removeAll { $0.id.index > kept }
             }
-            machines[place].log += effects.append
-            if let state = effects.save { machines[place].hardState = state }
+            machines[member].log += effects.append
+            if let state = effects.save { machines[member].hardState = state }
         }
         network += effects.sendAfterSave
         if let range = effects.committed {
-            machines[place].applied += machines[place].node.entries(in: range)
-            step(place, .applied(through: range.upperBound.previous))
+            machines[member].applied += machines[member].node.entries(in: range)
+            step(member, .applied(through: range.upperBound.previous))
         }
-        if effects.needsSave { step(place, .saved(effects.saveNumber)) }
+        if effects.needsSave { step(member, .saved(effects.saveNumber)) }
         return effects.proposal
     }
 
@@ -63,7 +63,7 @@ struct ThreeMembers {
             if let leader = machines.firstIndex(where: { $0.node.role == .leader }) {
                 return leader
             }
-            for place in machines.indices { step(place, .tick) }
+            for member in machines.indices { step(member, .tick) }
             deliver()
         }
     }

@@ -45,8 +45,8 @@ package enum BootstrapVerdict: Equatable {
     /// acknowledged. So it may vote only if a quorum that includes it is bootstrapping, or if all peers respond and
     /// none runs the cluster. Once the cluster runs, only the leader can admit it.
     ///
-    /// The caller must have probed all peers. Until this member's client URLs are in the member table, the only peers
-    /// that know of its participation are those that it voted for, followed or led.
+    /// The caller must have probed all peers, because only some may know that this member took part: until its client
+    /// URLs are in the member table, only the peers that it voted for, followed or led know that.
     ///
     /// Undecided peers count only if all peers respond, because an unresponsive peer may have committed entries with
     /// this member before its disk was lost. A running peer that is not the leader leaves the same doubt. A leader does

@@ -19,7 +19,6 @@ extension DataDirectory {
         }
     }
 
-    /// Durably writes the marker file.
     package func record(_ supersession: Supersession) throws(StorageError) {
         try onDisk { () throws(DiskError) in
             try disk.replace(supersededPath, with: "\(supersession)\n")

@@ -16,8 +16,8 @@ extension DataDirectory {
             if try wasRemoved() { return .member }
             return try hasSegment() || isNew ? .member : .logMissing
         }
-        // There is no identity. A removed member's data may be discarded, and so may data beside NEW, which is at most
-        // a partly built migration from etcd.
+        // There is no identity. A removed member's data may be discarded. If the marker NEW exists, any data is from an
+        // unfinished migration, and may be discarded too.
         if try wasRemoved() { return .none }
         if !isNew, try hasData() { return .identityMissing }
         if try wasRefused() { return .refused }

@@ -40,7 +40,7 @@ package final class V2Watches {
     private var watches: [[UInt8]: [V2Watch]] = [:]
     /// The index of the next event to deliver.
     private var next: Int64 = 0
-    /// Whether v3 auth was enabled when each of the watches was created, so that all passed its check.
+    /// Whether every watch was created, and thus authorized, while v3 auth was enabled.
     private var areAuthorized = false
     private let admissions: WatchAdmissions
     /// The watches that a lagging member may have authorized wrongly, oldest first; rechecked before they get events.

@@ -4,8 +4,10 @@
 // A "live" watch gets its events as the replica delivers them. A watch that is "behind" reads them from the store, in
 // bounded scans called catch-up steps.
 //
-//   create --> behind --(reached `delivered`)--> live --(stream congested, or events skipped)--> behind
-//                 \------------------(compacted, canceled, stream gone)------------------/
+//   behind --(has reached `delivered`)--------------> live
+//   live ----(stream congested, or events skipped)--> behind
+//
+// A new watch is behind if it starts in the past, and otherwise live.
 //
 // Invariants: `delivered` is the last revision whose events this loop has received; a live watch has been sent every
 // event up to `delivered`; a watch that is behind has been sent every event before its `nextRevision`.
@@ -38,7 +40,9 @@ package final class WatchHub {
     var pausedStep: CatchUpStep?
     /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
-    /// How many changes may still be read for the longest-waiting watch instead of the watch that is furthest behind.
+    /// How many changes catch-up may still read in queue order.
+    ///
+    /// Catch-up normally starts at the lowest revision that any watch needs, which alone could starve the others.
     var outOfTurnBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
@@ -46,7 +50,7 @@ package final class WatchHub {
     var isRetryScheduled = false
     /// How often `sweep` has cleaned up after canceled watches.
     private(set) var sweepCount = 0
-    /// Event bytes sent since the loop last polled its connections, plus up to `turnBytesMin` from earlier turns.
+    /// Event bytes sent since the last reset, which happens at the end of a turn once they exceed `turnBytesMin`.
     var turnBytes = 0
     /// An upper bound on the bytes that clients have yet to read: the last measured total, plus the bytes sent since.
     var unreadBytes = 0
@@ -90,7 +94,9 @@ package final class WatchHub {
 
     /// Creates a watch, or sends the client the reason for refusing it.
     ///
-    /// - Parameter refusal: the authorization error, if any (W20).
+    /// - Parameters:
+    ///   - refusal: the authorization error, if any (W20).
+    ///   - admission: the number under which `WatchAdmissions` rechecks the watch's authorization; 0 for none.
     func create(
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
         admission: UInt64 = 0
@@ -220,7 +226,7 @@ package final class WatchHub {
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
-                // At the limit, a watch stays live if all matches are its own: catching up would record just as many.
+                // Above the limit of matches, the watch falls behind. That saves nothing if no other watch has matched.
                 guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
                     matchCount -= watcher.pending.count
                     return excess.append(watcher)
