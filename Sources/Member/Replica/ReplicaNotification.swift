@@ -21,7 +21,7 @@ package enum ReplicaNotification: Sendable {
     case disconnected(MemberID)
     /// A member has opened its Raft connection and reported its last log index.
     case peerReportedLog(MemberID, lastIndex: LogIndex)
-    /// The forwarding connection to a member was established, broke, or refused the requests with these sequences.
+    /// The forwarding connection to a member was established, broke, or could not send the requests with these numbers.
     case forwardReady(MemberID, checksTerm: Bool)
     case forwardLost(MemberID)
     case forwardRefused([UInt64])

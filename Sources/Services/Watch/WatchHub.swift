@@ -1,9 +1,13 @@
-// WatchHub.swift: all watches of one event loop: live ones, and those that catch up.
+// WatchHub.swift: the watches of one event loop, each of which is either live or behind.
 // Belongs here: matching events to watches. Never here: encoding (WatchHub+Send.swift), reading history
 // (WatchHub+CatchUp.swift). Source: Rules.md W1-W23.
+// A "live" watch gets its events as the replica delivers them. A watch that is "behind" reads them from the store, in
+// bounded scans called catch-up steps.
 //
-//   create --> behind --(reached `delivered`)--> live --(stream congested, or events skipped)--> behind
-//                 \------------------(compacted, canceled, stream gone)------------------/
+//   behind --(has reached `delivered`)--------------> live
+//   live ----(stream congested, or events skipped)--> behind
+//
+// A new watch is behind if it starts in the past, and otherwise live.
 //
 // Invariants: `delivered` is the last revision whose events this loop has received; a live watch has been sent every
 // event up to `delivered`; a watch that is behind has been sent every event before its `nextRevision`.
@@ -37,23 +41,25 @@ package final class WatchHub {
     var pausedStep: CatchUpStep?
     /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
-    /// How many changes may be read for the longest-waiting watch while another watch is further behind.
+    /// How many changes catch-up may still read in queue order.
+    ///
+    /// Catch-up normally starts at the lowest revision that any watch needs, which alone could starve the others.
     var outOfTurnBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
     /// Whether a retry is scheduled for watches whose events could not be read.
     var isRetryScheduled = false
-    /// The total number of sweeps for canceled watches.
+    /// How often `sweep` has cleaned up after canceled watches.
     private(set) var sweepCount = 0
-    /// Event bytes sent since the loop last polled its connections, plus up to `turnBytesMin` from earlier turns.
+    /// Event bytes sent since the last reset, which happens at the end of a turn once they exceed `turnBytesMin`.
     var turnBytes = 0
-    /// An upper bound on unread data: the last measured total, plus the event bytes sent since.
+    /// An upper bound on the bytes that clients have yet to read: the last measured total, plus the bytes sent since.
     var unreadBytes = 0
     /// Whether the last step of catching up left events unsent for lack of memory.
     var isWaitingForMemory = false
     /// The size of `behind` as last reported to the metrics.
     private var reportedSlowWatchers = 0
-    /// The last revision that this loop has received; nil until the replica has confirmed the subscription.
+    /// The last revision that this loop has received; nil until the replica confirms the loop's event subscription.
     private(set) var delivered: Int64?
     private var isSubscribed = false
     /// Distinguishes the newest subscribe or unsubscribe request from earlier ones.
@@ -89,7 +95,9 @@ package final class WatchHub {
 
     /// Creates a watch, or sends the client the reason for refusing it.
     ///
-    /// - Parameter refusal: the authorization error, if any (W20).
+    /// - Parameters:
+    ///   - refusal: the authorization error, if any (W20).
+    ///   - admission: the number under which `WatchAdmissions` rechecks the watch's authorization; 0 for none.
     func create(
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
         admission: UInt64 = 0
@@ -184,7 +192,7 @@ package final class WatchHub {
 
     /// Handles the replica's confirmation that it will deliver all events after `revision`.
     func subscribed(at revision: Int64) {
-        // An earlier subscription may have been confirmed already; the events in between were not delivered.
+        // A second confirmation means that the loop resubscribed, and missed the events in between.
         if delivered != nil { return skipped(through: revision) }
         delivered = revision
         schedulePump()
@@ -219,7 +227,7 @@ package final class WatchHub {
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
-                // A watch that holds all the matches stays live: catching up would need just as many.
+                // Above the limit of matches, the watch falls behind. That saves nothing if no other watch has matched.
                 guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
                     matchCount -= watcher.pending.count
                     return excess.append(watcher)
@@ -238,7 +246,7 @@ package final class WatchHub {
         return touched
     }
 
-    /// Handles a gap in delivery up to `revision`: all live watches fall behind and read it from the store.
+    /// Handles events up to `revision` that were not delivered: all live watches fall behind to read them.
     func skipped(through revision: Int64) {
         guard let previous = delivered, revision > previous else { return }
         delivered = revision
@@ -283,7 +291,8 @@ package final class WatchHub {
 
     /// Cancels watches, and notifies their clients.
     ///
-    /// Progress responses are sent only afterward, or clients would take them to cover the canceled watches too.
+    /// Pending progress requests get their responses only after the cancellations. Otherwise a client would conclude
+    /// that a canceled watch had received all events up to the reported revision.
     func end(_ watchers: [Watcher], _ head: (Watcher) -> WatchResponseHead) {
         watchers.forEach(forget)
         for watcher in watchers {
@@ -371,7 +380,7 @@ package final class WatchHub {
                 body: .subscribe(subscribe), byteCount: 0))
     }
 
-    /// A slot that `CallTable` never uses, so a subscription ticket cannot match a call.
+    /// Marks the tickets of subscription requests; `CallTable` never gives this slot to a client's call.
     private static let slot = UInt32.max - 1
 
     static func owns(_ ticket: CallTicket) -> Bool { ticket.slot == slot }
@@ -404,7 +413,7 @@ package final class WatchHub {
         }
         // Continuing a paused step sends nothing, so it needs no throttling.
         let isOnlyReading = pausedStep != nil && undeliveredStep == nil
-        // Use a timer instead of waiting for clients to drain: slow clients would block all the others.
+        // Throttle with a timer. Waiting until clients have read their data would let slow ones block all the others.
         if !isOnlyReading, hasTooMuchUnread() {
             environment.after(milliseconds: WatchLimits.unreadPauseMilliseconds, next)
         } else if !isOnlyReading, isWaitingForMemory {
@@ -422,7 +431,7 @@ package final class WatchHub {
 }
 
 extension WatchHub {
-    /// Applies the limits that follow from a memory budget.
+    /// Lowers the watch limits to fit a memory budget that `loops` event loops share.
     package func constrain(to budget: MemoryBudget, loops: Int) {
         let bytes = budget.watchStepBytes(loops: loops)
         limits.stepBytesMax = min(limits.stepBytesMax, bytes)
