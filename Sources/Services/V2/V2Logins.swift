@@ -59,41 +59,44 @@ package final class V2Logins {
         guard let authorization, let login = AuthenticateRequest(authorization: authorization)
         else {
             let credentials = Credentials(token: authorization, commonName: commonName)
-            next(check(V2Client(credentials: credentials, load: load)))
+            next(check(credentials, of: anonymous))
             return nil
         }
         let revision = router.auth.state.revision
         if self.revision != revision { (tokens, self.revision) = ([:], revision) }
         let digest = SHA256.of(Array(authorization.utf8))
         if let token = tokens[digest] {
-            let known = check(V2Client(credentials: Credentials(token: token), load: load))
+            let known = check(Credentials(token: token), of: anonymous)
             if case .success = known {
                 next(known)
                 return nil
             }
         }
         return router.callV3(.authenticate, login, by: anonymous) { [self] in
-            next(completeLogin($0, digest, asOf: revision, load, name: login.name))
+            next(completeLogin($0, digest, asOf: revision, anonymous, name: login.name))
         }
     }
 
     private func completeLogin(
         _ result: Result<DecodedAuthenticateResponse, RPCStatus>, _ digest: [UInt8],
-        asOf revision: UInt64,
-        _ load: ConnectionLoad?, name: String
+        asOf revision: UInt64, _ anonymous: V2Client, name: String
     ) -> Result<V2Client, V2Refusal> {
         switch result {
         case .success(let response):
             if tokens.count >= Self.tokensMax { tokens = [:] }
             if self.revision == revision { tokens[digest] = response.token }
-            return check(V2Client(credentials: Credentials(token: response.token), load: load))
+            return check(Credentials(token: response.token), of: anonymous)
         case .failure(EtcdError.authenticationFailed.status):
             return .failure(.password(name: name))
         case .failure(let status): return .failure(.failure(status))
         }
     }
 
-    private func check(_ client: V2Client) -> Result<V2Client, V2Refusal> {
+    private func check(_ credentials: Credentials, of anonymous: V2Client) -> Result<
+        V2Client, V2Refusal
+    > {
+        let client = V2Client(
+            credentials: credentials, load: anonymous.load, remoteAddress: anonymous.remoteAddress)
         do throws(CallFailure) {
             try router.admitV2(client)
             return .success(client)
