@@ -105,7 +105,7 @@ package final class V2Tree {
     func execute(_ command: V2Command, _ change: V2Change) throws(V2Failure) -> V2Response {
         guard change.path.names.count < V2Limits.depthMax else {
             throw try reader.refusal(
-                .invalidField, Array("a path has at most \(V2Limits.depthMax) names".utf8))
+                .invalidField, Array("a path has at most \(V2Limits.depthMax - 1) names".utf8))
         }
         switch command.operation {
         case .set: return try set(change)
