@@ -214,7 +214,7 @@ final class MemberProcess: MemberHost {
     }
 
     /// Reports that a condition for serving clients is met.
-    func allow(_ reason: ClientGate.Reason) {
+    func allow(_ reason: ClientGate.Condition) {
         gate.allow(reason)
         checkGate()
     }

@@ -131,7 +131,7 @@ final class ProcessOutput: ReplicaOutput {
             }
             world.network.update(process, process.directory.reachable)
             let isLearner = process.status.isLearner
-            for reason in ClientGate.reasons(
+            for reason in ClientGate.conditions(
                 in: row, of: process.settings.member, isLearner: isLearner)
             {
                 process.allow(reason)

@@ -66,7 +66,7 @@ package final class StoppedStore {
     /// They may have been acknowledged to clients without this member learning of the commit.
     package func applyUncommitted() throws(CommandError) -> Int {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
-            try opened.applyRest()
+            try opened.applyUncommitted()
         }
     }
 

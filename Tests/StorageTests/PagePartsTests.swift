@@ -13,13 +13,13 @@ import Testing
         #expect(!pending.hasChanges)
         for page in [4, 1, 3] as [UInt32] {
             pending.add(page)
-            pending.wrote(page)
+            pending.recordWrite(page)
         }
         #expect(pending.pageCount == 4 && pending.hasChanges)
         pending.resize(to: 2)
         pending.sort()
         var cut: [UInt32] = []
-        while let page = pending.takeCut() { cut.append(page) }
+        while let page = pending.takeTruncated() { cut.append(page) }
         #expect(cut == [4, 3] && pending.pages == [1])
         pending.encode(PageBatch(state: .empty, pages: [1]))
         #expect(pending.encoded?.pages == [1])
@@ -129,7 +129,7 @@ import Testing
         // The file holds them too
         for (page, index) in [(1, 4), (2, 7), (3, 5)] as [(UInt32, UInt64)] {
             let frame = buffers.take(page: page, index: index)
-            frame.header.pointee.isInBase = true
+            frame.header.pointee.isInFile = true
             buffers.push(frame, table[page])
             for _ in 0..<2 { pages.add(page, table[page]) }
         }

@@ -4,13 +4,13 @@
 
 /// An event loop's view of `ClientMemory`; confined to that loop.
 package final class MemoryAccount {
-    package let memory: ClientMemory
+    package let shared: ClientMemory
     private var pending = 0
     private var pendingLongLived = 0
     private let pendingMax: Int
 
     package init(_ memory: ClientMemory = ClientMemory()) {
-        self.memory = memory
+        self.shared = memory
         pendingMax = min(64 << 10, memory.capacity / 1024)
     }
 
@@ -30,21 +30,21 @@ package final class MemoryAccount {
     }
 
     private func flush() {
-        memory.add(pending, longLived: pendingLongLived)
+        shared.add(pending, longLived: pendingLongLived)
         (pending, pendingLongLived) = (0, 0)
     }
 
-    private var usedBytes: Int { memory.usedBytes + pending }
+    private var usedBytes: Int { shared.usedBytes + pending }
 
     private func fits(_ bytes: Int, percent: Int) -> Bool {
-        usedBytes + bytes <= memory.capacity / 100 * percent
+        usedBytes + bytes <= shared.capacity / 100 * percent
     }
 
     /// Whether clients that hold memory without making progress have to be canceled.
-    package var isUnderPressure: Bool { usedBytes > memory.largeBytesMax - memory.capacity / 5 }
+    package var isUnderPressure: Bool { usedBytes > shared.largeBytesMax - shared.capacity / 5 }
 
     /// Whether `bytes` more still fit under the threshold for large messages.
-    package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= memory.largeBytesMax }
+    package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= shared.largeBytesMax }
 
     /// Whether a response to a read, or watch events, of this size may be produced now.
     ///
@@ -53,11 +53,11 @@ package final class MemoryAccount {
     /// - Parameter charged: the bytes that the caller has already charged for the response.
     package func admits(response bytes: Int, charged: Int = 0) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
-        return admitsLarge(min(bytes, memory.capacity / 5) - charged)
+        return admitsLarge(min(bytes, shared.capacity / 5) - charged)
     }
 
     /// The bytes that calls in progress may use beyond the threshold for large messages.
-    private var reserveBytes: Int { memory.capacity / 20 }
+    private var reserveBytes: Int { shared.capacity / 20 }
 
     /// Whether the next part of a list may be read.
     ///
@@ -98,12 +98,12 @@ package final class MemoryAccount {
     ///
     /// - Parameter isLightlyLoaded: whether the client has few long-lived allocations, and so may use a reserve.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
-        memory.longLivedBytes + pendingLongLived + bytes <= memory.capacity / 100
+        shared.longLivedBytes + pendingLongLived + bytes <= shared.capacity / 100
             * (isLightlyLoaded ? 55 : 45)
     }
 
     /// Whether a new connection may be accepted, leaving a reserve for the streams of existing connections.
     package func admits(connection bytes: Int) -> Bool {
-        admits(longLived: bytes + memory.capacity / 20, isLightlyLoaded: true)
+        admits(longLived: bytes + shared.capacity / 20, isLightlyLoaded: true)
     }
 }

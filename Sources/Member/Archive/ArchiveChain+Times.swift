@@ -35,7 +35,7 @@ extension ArchiveChain {
     package func lookUp(
         _ second: Int64, jumps: [ClockJump], in store: any ArchiveStore
     ) throws(ArchiveError) -> TimeLookupResult? {
-        let labels = Self.withoutReversals(jumps.labels(at: second), jumps)
+        let labels = Self.widenedPastBackwardJumps(jumps.labels(at: second), jumps)
         guard let end, let high = try bounds(atLabel: labels.upperBound, in: store) else {
             return nil
         }
@@ -52,7 +52,7 @@ extension ArchiveChain {
     }
 
     /// Widens a range of labels until neither bound is a second that occurred twice because the clock jumped back.
-    private static func withoutReversals(
+    private static func widenedPastBackwardJumps(
         _ labels: ClosedRange<Int64>, _ jumps: [ClockJump]
     ) -> ClosedRange<Int64> {
         var (low, high) = (labels.lowerBound, labels.upperBound)

@@ -16,7 +16,7 @@ struct ArchiveRetention {
     /// The current age and time, set only if the destination is full.
     ///
     /// The period is then counted back from now, and a base also expires if it is old enough by the wall clock.
-    var emergency: (age: Int64, second: Int64?)?
+    var nowIfFull: (age: Int64, second: Int64?)?
 
     /// The paths to remove, in order.
     ///
@@ -79,12 +79,12 @@ struct ArchiveRetention {
         of chain: ArchiveChain, skipping count: Int, end: (age: Int64?, second: Int64)
     ) throws(ArchiveError) -> BaseName? {
         for (position, base) in chain.bases.enumerated().dropFirst(count).reversed() {
-            guard emergency != nil || base.since + retentionSeconds <= end.second,
+            guard nowIfFull != nil || base.since + retentionSeconds <= end.second,
                 let manifest = try chain.intactManifest(of: base, in: store)
             else { continue }
-            var seconds = ((emergency?.age ?? end.age ?? 0) - manifest.age) / 1000
-            if let emergency {
-                let labels = chain.bases.map(\.since) + [emergency.second ?? 0]
+            var seconds = ((nowIfFull?.age ?? end.age ?? 0) - manifest.age) / 1000
+            if let nowIfFull {
+                let labels = chain.bases.map(\.since) + [nowIfFull.second ?? 0]
                 seconds = max(seconds, Self.labeledSeconds(labels, after: position))
             }
             #if SIMULATION
@@ -124,7 +124,7 @@ struct ArchiveRetention {
             name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
         guard listed.reachableEnd(of: base) != nil else { return false }
         // Verify the contents only if the destination is full, because this base may then be the only one left.
-        guard emergency != nil else { return true }
+        guard nowIfFull != nil else { return true }
         do throws(ArchiveError) {
             for number in 0..<manifest.partCount {
                 let name = PartName(start: base.start, nonce: base.nonce, number: number)

@@ -109,12 +109,12 @@ extension Archiver {
     ///
     /// If the chain already has a base, a failure delays only the new base, not the archiving of the log.
     func attemptBase(at context: StepContext) throws(ArchiveError) -> Bool {
-        guard context.now >= nextPart else { return false }
+        guard context.now >= nextPartAt else { return false }
         do throws(ArchiveError) {
             return try proceedWithBase(at: context)
         } catch {
             guard chain?.base != nil, !error.isFileError, error != .stopped else { throw error }
-            nextPart = context.now.advanced(milliseconds: Self.baseRetryMilliseconds)
+            nextPartAt = context.now.advanced(milliseconds: Self.baseRetryMilliseconds)
             report(.baseFailed(error))
             removeAfterFailure(error, at: context)
             return false
@@ -132,9 +132,9 @@ extension Archiver {
         guard let rate = settings.bytesPerSecond else { return true }
         // Time spent waiting for this step, up to one poll interval, counts as time already paused for the rate limit.
         let start = max(
-            nextPart.milliseconds,
+            nextPartAt.milliseconds,
             now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
-        nextPart = Tick(milliseconds: start + UInt64(Int64(byteCount) * 1000 / rate))
+        nextPartAt = Tick(milliseconds: start + UInt64(Int64(byteCount) * 1000 / rate))
         return true
     }
 
@@ -188,7 +188,7 @@ extension Archiver {
         #endif
         switch error {
         case .full:
-            isRetentionDue = obsolete.isEmpty
+            isRetentionDue = pathsToRemove.isEmpty
             _ = remove(count: Self.removalsPerFailure, emergency: (age(at: context), trustedSecond))
         case .unavailable where chain != nil:
             _ = remove(count: Self.removalsPerStep, emergency: nil)
@@ -200,18 +200,18 @@ extension Archiver {
         do throws(ArchiveError) {
             if isRetentionDue {
                 isRetentionDue = false
-                obsolete = try obsoletePaths(emergency: emergency).reversed()
+                pathsToRemove = try obsoletePaths(emergency: emergency).reversed()
             }
             for _ in 0..<count {
-                guard let path = obsolete.popLast() else { break }
+                guard let path = pathsToRemove.popLast() else { break }
                 chain?.tail.forget(removed: path)
                 try store.remove(path)
             }
         } catch {
-            obsolete = []
+            pathsToRemove = []
             report(.removalFailed(error))
         }
-        return !obsolete.isEmpty
+        return !pathsToRemove.isEmpty
     }
 
     private func obsoletePaths(emergency: (age: Int64, second: Int64?)?) throws(ArchiveError)
@@ -226,7 +226,7 @@ extension Archiver {
                 ?? chainsWithBase.heads.first(where: { $0.writer == settings.member })
         else { return [] }
         let retention = ArchiveRetention(
-            retentionSeconds: settings.retentionSeconds, store: store, emergency: emergency)
+            retentionSeconds: settings.retentionSeconds, store: store, nowIfFull: emergency)
         return try retention.obsoletePaths(
             behind: current,
             among: chains.filter { $0.name == current.name || $0.name != chain?.name })

@@ -202,7 +202,7 @@ extension Archiver {
     ///
     /// It is due periodically, when the set of chains has changed, and when the last check asked to be repeated.
     private func mayHaveConflicts(now: Tick) throws(ArchiveError) -> Bool {
-        guard let (names, seen) = chain?.neighbors else { return true }
+        guard let (names, seen) = chain?.lastConflictCheck else { return true }
         return try ArchiveChain.names(in: store) != names
             || names.count > 1 && now.since(seen) >= Self.conflictCheckMilliseconds
     }
@@ -227,7 +227,7 @@ extension Archiver {
         // or the writer of a chain that this chain replaced.
         let isPending = chains.contains { $0.bases.isEmpty && !own.supersedes($0) }
         let isSettled = successors.isEmpty && !isPending && own.origin?.followsRollback != true
-        chain?.neighbors = isSettled ? (chains.map(\.name), now) : nil
+        chain?.lastConflictCheck = isSettled ? (chains.map(\.name), now) : nil
         return !successors.contains { $0.name.timeline == own.name.timeline }
     }
 }

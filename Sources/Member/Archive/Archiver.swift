@@ -102,10 +102,10 @@ package final class Archiver {
     var missingChain: String?
     /// The archive's age (the total running time of its writers) at a given monotonic time, both in milliseconds.
     var ageOrigin: (age: Int64, monotonic: Int64)?
-    var nextPart = Tick(milliseconds: 0)
+    var nextPartAt = Tick(milliseconds: 0)
     var isRetentionDue = false
     /// Paths to remove, in reverse order.
-    var obsolete: [String] = []
+    var pathsToRemove: [String] = []
     /// When the archive last had every committed change; nil if it has lagged since this member became the writer.
     package private(set) var completeAt: Tick?
 
@@ -133,7 +133,7 @@ package final class Archiver {
         /// Whether an operator's request started this chain to resolve a conflict.
         var isConfirmed = false
         /// The archive's chains at the last conflict check; nil if the next upload must check again.
-        var neighbors: (names: [ChainName], seen: Tick)?
+        var lastConflictCheck: (names: [ChainName], seen: Tick)?
         var hasConflict = false
 
         var name: ChainName { tail.chain }
@@ -187,7 +187,7 @@ package final class Archiver {
     }
 
     /// Forgets the chain, because another member writes it now.
-    package func suspend() { (chain, aheadSince, completeAt, obsolete) = (nil, nil, nil, []) }
+    package func suspend() { (chain, aheadSince, completeAt, pathsToRemove) = (nil, nil, nil, []) }
 
     /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
     ///

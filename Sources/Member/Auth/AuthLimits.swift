@@ -41,8 +41,8 @@ package enum AuthLimits {
     /// Passwords queued for hashing; at 60 ms each on one thread, the last waits for 4 s.
     package static let hashesWaitingMax = 64
     /// While fewer hashes than this are queued, `hashesPerHostMax` does not apply.
-    package static let hashesFreeMax = hashesWaitingMax / 2
-    /// The most queued hashes per client host once the queue reaches `hashesFreeMax`, so that other hosts get slots.
+    package static let hostLimitThreshold = hashesWaitingMax / 2
+    /// The most queued hashes per client host once the queue reaches `hostLimitThreshold`, so that other hosts get slots.
     package static let hashesPerHostMax = 8
     /// The memory per event loop for logins that wait for a password hash; identical logins share one hash.
     package static let loginsWaitingBytesMax = 64 << 20

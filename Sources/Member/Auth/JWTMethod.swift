@@ -124,7 +124,7 @@ package final class JWTKey: @unchecked Sendable {
 
     /// Returns nil if OpenSSL fails.
     package func sign(_ message: [UInt8]) -> [UInt8]? {
-        guard let pointer else { return authenticate(message) }
+        guard let pointer else { return hmacDigest(message) }
         guard let context = EVP_MD_CTX_new() else { return nil }
         defer { EVP_MD_CTX_free(context) }
         var inner: OpaquePointer?
@@ -143,7 +143,7 @@ package final class JWTKey: @unchecked Sendable {
 
     package func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
         guard let pointer else {
-            guard let own = authenticate(message), own.count == signature.count else {
+            guard let own = hmacDigest(message), own.count == signature.count else {
                 return false
             }
             return CRYPTO_memcmp(own, signature, own.count) == 0
@@ -165,7 +165,7 @@ package final class JWTKey: @unchecked Sendable {
         return EVP_DigestVerify(context, signature, signature.count, message, message.count) == 1
     }
 
-    private func authenticate(_ message: [UInt8]) -> [UInt8]? {
+    private func hmacDigest(_ message: [UInt8]) -> [UInt8]? {
         var digest = [UInt8](repeating: 0, count: method.bits / 8)
         let result = HMAC(
             method.digest, secret, Int32(secret.count), message, message.count, &digest, nil)

@@ -83,7 +83,7 @@ struct LoginClock {
 
     #if SIMULATION
         /// Makes every login expire now.
-        mutating func endAll(now: Tick) {
+        mutating func expireAll(now: Tick) {
             for digest in logins.prefix() {
                 guard let login = logins[digest] else { continue }
                 set(digest, Login(user: login.user, deadline: now))

@@ -43,7 +43,7 @@ package final class PasswordCache: Sendable {
     }
 
     /// Returns whether the digest is cached and unexpired, and if so renews it.
-    package func containsAndRenews(_ digest: [UInt8], now: Tick) -> Bool {
+    package func renewIfPresent(_ digest: [UInt8], now: Tick) -> Bool {
         state.withLock { state in
             guard let end = state.expiries[digest], now < end else { return false }
             state.expiries.set(Self.expiry(from: now), for: digest)

@@ -47,9 +47,10 @@ struct BackgroundWork {
     private var nextLeaseCheckpoint = Tick(milliseconds: 0)
     private var urgentCheckpoints: [Int64] = []
     /// Keepalive responses that are sent with `urgentCheckpoints`.
-    private var renewalWaiters: [ProposedBatch.Response] = []
+    private var renewalsAwaitingCheckpoint: [ProposedBatch.Response] = []
     /// Keepalive responses that are sent when their expired lease is revoked.
-    private var lateWaiters: [(lease: Int64, response: ProposedBatch.Response)] = []
+    private var keepAlivesAwaitingRevocation: [(lease: Int64, response: ProposedBatch.Response)] =
+        []
     private var nextCompactionStep: Tick?
     /// Its steps wait until compaction has finished, because compaction leaves pages partly empty.
     private var defragmentation = Defragmentation()
@@ -116,13 +117,13 @@ struct BackgroundWork {
     /// Called when this member stops leading; returns the pending responses, whose requests must be retried or
     /// rejected.
     mutating func stopLeading() -> [ProposedBatch.Response] {
-        defer { (renewalWaiters, lateWaiters) = ([], []) }
+        defer { (renewalsAwaitingCheckpoint, keepAlivesAwaitingRevocation) = ([], []) }
         isLeading = false
         urgentCheckpoints = []
         nextCompactionStep = nil
         defragmentation = Defragmentation()
         reclamation = SpaceReclamation()
-        return renewalWaiters + lateWaiters.map(\.response)
+        return renewalsAwaitingCheckpoint + keepAlivesAwaitingRevocation.map(\.response)
     }
 
     /// Handles an operator's request to defragment pages and purge overwritten values; only a leader acts on it.
@@ -136,13 +137,13 @@ struct BackgroundWork {
     /// Schedules a checkpoint that resets a renewed lease to its full TTL (L11), and responds after it.
     mutating func checkpointSoon(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         urgentCheckpoints.append(id)
-        renewalWaiters.append(response)
+        renewalsAwaitingCheckpoint.append(response)
     }
 
     /// Revokes expired leases without waiting for the next check, and responds once lease `id` is gone (L3).
     mutating func expireNow(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         nextLeaseCheck = pausedUntil
-        lateWaiters.append((id, response))
+        keepAlivesAwaitingRevocation.append((id, response))
     }
 
     mutating func diskChanged(isFull: Bool) {
@@ -185,8 +186,8 @@ struct BackgroundWork {
         wake.add(nextCompactionStep ?? defragmentation.nextStep)
         wake.add(reclamation.nextStep)
         wake.add(autoCompactor.nextSample)
-        wake.add(renewalWaiters.isEmpty ? nextLeaseCheckpoint : pausedUntil)
-        if !lateWaiters.isEmpty { wake.add(nextLeaseCheck) }
+        wake.add(renewalsAwaitingCheckpoint.isEmpty ? nextLeaseCheckpoint : pausedUntil)
+        if !keepAlivesAwaitingRevocation.isEmpty { wake.add(nextLeaseCheck) }
         return wake.tick.map { max($0, pausedUntil) }
     }
 
@@ -209,12 +210,12 @@ struct BackgroundWork {
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
         due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
         if !isCorrupt { due.initialFormat = executor.initialFormat }
-        due.clearsQuotaAlarm = executor.isQuotaAlarmOver(bytesInUse: bytesInUse)
-        let isLate = !lateWaiters.isEmpty
+        due.clearsQuotaAlarm = executor.canClearQuotaAlarm(bytesInUse: bytesInUse)
+        let isLate = !keepAlivesAwaitingRevocation.isEmpty
         if nextLeaseCheck <= now, isLate || executor.leases.nextDeadline.map({ $0 <= now }) == true
         {
             if !isCorrupt { due.expired = expiry.takeExpired(now: now, from: &executor.leases) }
-            swap(&due.late, &lateWaiters)
+            swap(&due.late, &keepAlivesAwaitingRevocation)
             nextLeaseCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
         if nextLoginCheck <= now, let end = executor.logins.clock.nextDeadline, end <= now {
@@ -225,7 +226,7 @@ struct BackgroundWork {
         if !urgentCheckpoints.isEmpty || nextLeaseCheckpoint <= now {
             due.checkpoints = takeCheckpoints(now: now, leases: &executor.leases)
         }
-        swap(&due.renewed, &renewalWaiters)
+        swap(&due.renewed, &renewalsAwaitingCheckpoint)
         if let step = nextCompactionStep, step <= now {
             due.compacts = true
             nextCompactionStep = nil
@@ -271,8 +272,8 @@ struct BackgroundWork {
         guard !due.isEmpty else { return }
         putBack(due)
         // The waiting keepalives get the batch's error, so drop their responses.
-        renewalWaiters = []
-        if !due.late.isEmpty { lateWaiters = [] }
+        renewalsAwaitingCheckpoint = []
+        if !due.late.isEmpty { keepAlivesAwaitingRevocation = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
         expiry.failed(due.expired, isTooLarge: isTooLarge, now: now)
@@ -376,7 +377,7 @@ struct BackgroundWork {
                         to: waiter.response.origin, .failure(EtcdError.corrupt.status)))
                 continue
             }
-            lateWaiters.append(waiter)
+            keepAlivesAwaitingRevocation.append(waiter)
             // Check again at once only if this batch expired leases; otherwise the leader would spin.
             if !due.expired.isEmpty { nextLeaseCheck = executor.now }
         }

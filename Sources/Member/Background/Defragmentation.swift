@@ -22,7 +22,7 @@ struct Defragmentation {
     /// Rows that compaction has removed since the last pass began.
     var removedCount = 0
     /// The rows that the last pass visited; nil until a pass has finished under this leader.
-    private var keptCount: Int?
+    private var lastPassRowCount: Int?
     private var pass: Defragmenter.Pass?
     /// Under the quota alarm, a pass begins once 1 in this many rows has been removed.
     ///
@@ -45,7 +45,7 @@ struct Defragmentation {
             &current, limit: limit, pageLoadsMax: pageLoadsMax)
         pass = hasMore ? current : nil
         guard !hasMore else { return .inProgress }
-        keptCount = current.rowCount
+        lastPassRowCount = current.rowCount
         return .finished
     }
 
@@ -54,18 +54,18 @@ struct Defragmentation {
         pass = nil
         isRequested = false
         removedCount = 0
-        keptCount = keptCount ?? 0
+        lastPassRowCount = lastPassRowCount ?? 0
     }
 
     private func isDue(on executor: Executor) throws(StorageError) -> Bool {
         // A new leader does not know how many rows were removed, and its predecessor may have left a pass unfinished.
-        if keptCount == nil, isRequested || executor.hasQuotaAlarm { return true }
+        if lastPassRowCount == nil, isRequested || executor.hasQuotaAlarm { return true }
         guard removedCount > 0 else { return false }
         if isRequested { return true }
         // Require a share of the rows, or every compaction of a nearly full store would cause a scan of all of it.
         let divisor =
             executor.hasQuotaAlarm ? Self.removedRowsDivisorUnderAlarm : Defragmenter.minGainDivisor
-        guard removedCount >= (keptCount ?? 0) / divisor,
+        guard removedCount >= (lastPassRowCount ?? 0) / divisor,
             let quota = executor.settings.quotaBytes
         else { return false }
         let pages = try executor.compactor.space.pages() - executor.compactor.space.freePages()

@@ -23,7 +23,7 @@ struct SpaceReclamation {
     /// The number of pages that one sort moves to the head of the freelist, which produces about 1 MB of log.
     static let orderedPages = 1 << 16
     /// The pause after a step, as a multiple of the usual pause; keeps this work below 10% of a CPU core.
-    private static let pausesPerStep: UInt64 = 5
+    private static let pauseMultiplier: UInt64 = 5
 
     /// Reclaims some pages if too many are free; returns whether more steps follow.
     mutating func step(on executor: Executor, pauseMilliseconds: UInt64) throws(StorageError)
@@ -48,7 +48,7 @@ struct SpaceReclamation {
                 pages: min(Self.pagesPerStep, executor.batch.budget.reclamationStepMax))
         }
         // Pause less on a full disk, because writes are waiting for the space.
-        let pauses = executor.batch.isDiskFull ? 1 : Self.pausesPerStep
+        let pauses = executor.batch.isDiskFull ? 1 : Self.pauseMultiplier
         nextStep = executor.now.advanced(milliseconds: pauseMilliseconds * pauses)
         return true
     }

@@ -10,7 +10,7 @@ package import Etcd
 /// Creates and verifies the proofs in membership requests.
 package struct JoinGate: Sendable {
     /// How requests are authenticated.
-    package enum Key: Sendable {
+    package enum Method: Sendable {
         /// All requests are refused, because this cluster's members are added manually.
         case closed
         /// By the connection's certificate, which the TLS handshake has already verified.
@@ -18,13 +18,13 @@ package struct JoinGate: Sendable {
         case secret([UInt8])
     }
 
-    private let key: Key
+    private let key: Method
     /// A random key of this process that signs its challenges.
     private let challengeKey: [UInt8]
 
     private static let challengeLifetimeMilliseconds: UInt64 = 30_000
 
-    package init(_ key: Key, challengeKey: [UInt8]) {
+    package init(_ key: Method, challengeKey: [UInt8]) {
         (self.key, self.challengeKey) = (key, challengeKey)
     }
 

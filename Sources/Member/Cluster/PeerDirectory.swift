@@ -18,7 +18,7 @@ package final class PeerDirectory {
     private var seedMembers: [MemberRow]
     private var removed: [UInt64] = []
     /// Whether `rows` comes from the database rather than from the initial or seed member list.
-    private var isKnown = false
+    private var hasLoadedMemberTable = false
 
     /// Peers with an unknown ID or URL that were admitted while this member knew of no other leader.
     private var provisionalPeers: [MemberRow] = []
@@ -84,7 +84,7 @@ package final class PeerDirectory {
         (initialMemberCount, beganEmpty) = (stored.initialMembers.count, store.isUndecided)
         (ownURLs, self.migrationState) = (urls, migrationState)
         migratedAsSingleNode = stored.peers.count == 1 && migrationState?.outline.lastTerm ?? 0 > 1
-        status.isUnreached = !urls.isEmpty
+        status.hasNoInboundPeer = !urls.isEmpty
         status.migration = migrationState?.migration ?? 0
         checkOwnURL()
     }
@@ -114,7 +114,7 @@ package final class PeerDirectory {
     package func set(_ rows: [MemberRow], removed: [UInt64]) {
         self.rows = rows
         self.removed = removed
-        isKnown = true
+        hasLoadedMemberTable = true
         awaitsInitialMembers = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
         let isCurrent = rows.contains { $0.id == ownID } || removed.contains(ownID)
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.id) }
@@ -129,7 +129,7 @@ package final class PeerDirectory {
     private func checkOwnURL() {
         let listed = urls(of: ownID)
         status.isURLUnconfirmed =
-            status.isUnreached && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
+            status.hasNoInboundPeer && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
     }
 
     /// Checks a peer's hello (handshake), even one with wrong IDs; returns new evidence that local data is superseded.
@@ -138,7 +138,7 @@ package final class PeerDirectory {
         by identity: Identity
     ) -> Supersession? {
         if hello.clusterID == identity.clusterID, hello.to == ownID {
-            status.isUnreached = false
+            status.hasNoInboundPeer = false
             checkOwnURL()
         }
         guard supersession == nil, certificate?.isForMember(at: [hello.url]) ?? true else {
@@ -166,7 +166,8 @@ package final class PeerDirectory {
             isSoleInitialMember: initialMemberCount == 1 || migratedAsSingleNode,
             beganEmpty: beganEmpty,
             incarnation: status.incarnation,
-            leadsAsSoleVoter: isKnown && status.readsLocally && !status.hasLocalCorruption)
+            leadsAsSoleVoter: hasLoadedMemberTable && status.readsLocally
+                && !status.hasLocalCorruption)
     }
 
     /// Whether the peer's data comes from a different migration of the same etcd cluster.
@@ -202,15 +203,16 @@ package final class PeerDirectory {
         let hasTakenPart = participants.contains(request.memberID)
         // Respond only from a reliable table. An outdated one may omit a member, or list it as never started although
         // it ran and then lost its disk.
-        let mayRespond = seedMembers.isEmpty && (isKnown || isBootstrapping || isUndecided)
+        let mayRespond =
+            seedMembers.isEmpty && (hasLoadedMemberTable || isBootstrapping || isUndecided)
         guard mayRespond || hasTakenPart, supersession == nil else { return nil }
         var response = BootstrapResponse.empty
         response.clusterID = identity.clusterID
         response.responderID = identity.memberID
-        response.isBootstrapping = !isKnown
-        response.isUndecided = !isKnown && !isBootstrapping
+        response.isBootstrapping = !hasLoadedMemberTable
+        response.isUndecided = !hasLoadedMemberTable && !isBootstrapping
         response.hasParticipated = hasTakenPart
-        guard isKnown else { return response }
+        guard hasLoadedMemberTable else { return response }
         // A new leader's member table may be stale until an entry of its own term is committed.
         response.mayBeStale = status.leader?.rawValue != ownID || status.appliedTerm != status.term
         response.members = rows.map(WireMember.init)
@@ -290,7 +292,7 @@ package final class PeerDirectory {
     }
 
     /// The refusal message if the hello is from a removed member, even if it is addressed to another member; else nil.
-    package func removal(of hello: PeerHello) -> String? {
+    package func removalRefusal(of hello: PeerHello) -> String? {
         guard hello.channel != .bootstrap, status.isSameIncarnation(hello.history.incarnation),
             !isFromOtherMigration(hello)
         else { return nil }
@@ -303,7 +305,7 @@ package final class PeerDirectory {
     }
 
     /// Whether a process may replace member `id`: false if its certificate is for none of that member's hosts.
-    package func isMember(_ id: UInt64, presenting certificate: (any HostCertificate)?) -> Bool {
+    package func mayReplace(_ id: UInt64, presenting certificate: (any HostCertificate)?) -> Bool {
         guard let certificate, let row = members.first(where: { $0.id == id }) else { return true }
         return certificate.isForMember(at: row.peerURLs)
     }
@@ -343,7 +345,8 @@ package final class PeerDirectory {
 
     private func isOnlyOtherVoter(_ member: UInt64) -> Bool {
         let voters = rows.filter { $0.role == .voter }.map(\.id)
-        return isKnown && voters.count == 2 && voters.contains(ownID) && voters.contains(member)
+        return hasLoadedMemberTable && voters.count == 2 && voters.contains(ownID)
+            && voters.contains(member)
     }
 
     /// Records the URL at which to reach a peer that was admitted with an unknown ID or URL.
@@ -388,7 +391,7 @@ extension PeerHistory {
         self.init(
             incarnation: status.incarnation, lastTerm: last.term.rawValue,
             lastIndex: last.index.rawValue)
-        (hasNoInboundPeer, isURLUnconfirmed) = (status.isUnreached, status.isURLUnconfirmed)
+        (hasNoInboundPeer, isURLUnconfirmed) = (status.hasNoInboundPeer, status.isURLUnconfirmed)
         migration = status.migration
     }
 

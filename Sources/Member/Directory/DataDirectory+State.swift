@@ -10,7 +10,7 @@ extension DataDirectory {
 
     /// Classifies the files; like a normal start, this may repair the log.
     package func state() throws(StorageError) -> StoreFinding {
-        if try has(supersededPath) { return try wasMigrated() ? .diverged : .superseded }
+        if try has(supersededPath) { return try hasBegunMigration() ? .diverged : .superseded }
         let isNew = try has(newMark)
         if try identity() != nil {
             if try wasRemoved() { return .member }
@@ -23,14 +23,14 @@ extension DataDirectory {
         if try wasRefused() { return .refused }
         // The database is empty until the first checkpoint, so db.meta without a log means that data may be lost.
         if !isNew, try has("\(path)/db.meta"), try !hasSegment() { return .identityMissing }
-        return try wasMigrated() ? .migrating : .none
+        return try hasBegunMigration() ? .migrating : .none
     }
 
     /// The file in which a migration records its state.
     package var migrationPath: String { "\(path)/takeover" }
 
     /// Whether a migration has begun to build this store.
-    package func wasMigrated() throws(StorageError) -> Bool { try has(migrationPath) }
+    package func hasBegunMigration() throws(StorageError) -> Bool { try has(migrationPath) }
 
     /// Creates the marker NEW; call this before the directory gets an identity.
     package func markNew() throws(StorageError) {

@@ -22,7 +22,7 @@ package struct LogDirectory {
     static let folderName = "martlet-log"
     private static let ownerName = "owner"
     /// The files in a log directory that are not part of the log.
-    private static let ownNames = ["LOCK", ownerName, "\(ownerName).new"]
+    private static let nonLogFileNames = ["LOCK", ownerName, "\(ownerName).new"]
 
     private enum Finding {
         case inDataDirectory
@@ -94,7 +94,7 @@ package struct LogDirectory {
     private static func holdsLog(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
         try onDisk { () throws(DiskError) in
             guard try disk.exists(path) else { return false }
-            return try disk.list(path).contains { !ownNames.contains($0) }
+            return try disk.list(path).contains { !nonLogFileNames.contains($0) }
         }
     }
 

@@ -7,7 +7,7 @@ package import Storage
 /// Tracks the conditions for serving clients; the owner must synchronize access.
 package struct ClientGate {
     /// A condition that the replica reports.
-    package enum Reason: Sendable {
+    package enum Condition: Sendable {
         /// The tables exist locally and list this member, so reads of the local state can be served.
         case known
         /// A quorum has confirmed that the local state is up to date.
@@ -30,7 +30,7 @@ package struct ClientGate {
         case wait(until: Tick, isOverdue: Bool)
     }
 
-    private var reasons: [Reason] = []
+    private var conditions: [Condition] = []
     private var waitEnd: Tick?
 
     /// How long to wait for a quorum before serving the local state; the same as in etcd.
@@ -38,17 +38,19 @@ package struct ClientGate {
 
     package init() {}
 
-    package mutating func allow(_ reason: Reason) {
-        if !reasons.contains(reason) { reasons.append(reason) }
+    package mutating func allow(_ reason: Condition) {
+        if !conditions.contains(reason) { conditions.append(reason) }
     }
 
     /// Decides whether to serve clients; the first call starts the timeout.
     package mutating func check(now: Tick) -> Step {
-        if [.known, .readable, .published].allSatisfy(reasons.contains) { return .open }
+        if [.known, .readable, .published].allSatisfy(conditions.contains) { return .open }
         let end = waitEnd ?? now.advanced(milliseconds: Self.waitMilliseconds)
         waitEnd = end
         guard now >= end else { return .wait(until: end, isOverdue: false) }
-        if reasons.contains(.known), !reasons.contains(.contested) { return .openWithoutQuorum }
+        if conditions.contains(.known), !conditions.contains(.contested) {
+            return .openWithoutQuorum
+        }
         let next = now.advanced(milliseconds: Self.waitMilliseconds)
         waitEnd = next
         return .wait(until: next, isOverdue: true)
@@ -63,9 +65,9 @@ package struct ClientGate {
     /// - Parameters:
     ///   - member: this member's name and URLs as configured, which `row` should match.
     ///   - isLearner: whether this member is a learner according to its log.
-    package static func reasons(
+    package static func conditions(
         in row: MemberRow, of member: MemberRow, isLearner: Bool
-    ) -> [Reason] {
+    ) -> [Condition] {
         guard row.role != .joining else { return isLearner ? [] : [.known] }
         return row.isPublished(as: member) ? [.known, .published] : [.known]
     }

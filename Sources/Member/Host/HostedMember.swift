@@ -63,7 +63,7 @@ package final class HostedMember: @unchecked Sendable {
         replica.enqueue(requests, now: now)
         replica.turn(now: now)
         host.send(after: requests)
-        if replica.takeCheckpointRequest(), checkpoints.isAwaited { host.resumeCheckpoints() }
+        if replica.takeCheckpointRequest(), checkpoints.needsWakeup { host.resumeCheckpoints() }
         requests.removeAll(keepingCapacity: true)
         notifications.removeAll(keepingCapacity: true)
         if replica.endTurn(now: host.now) { return host.wake(.afterReading) }
@@ -79,6 +79,6 @@ package final class HostedMember: @unchecked Sendable {
     package func take(_ notifications: ReplicaNotification, on host: some MemberHost) {
         inbox.add(notifications)
         if case .logFailed = notifications { checkpoints.logFailed() }
-        if checkpoints.isAwaited { host.resumeCheckpoints() }
+        if checkpoints.needsWakeup { host.resumeCheckpoints() }
     }
 }

@@ -90,11 +90,11 @@ package struct MigrationVote: Sendable {
 
     /// The work that the caller must perform; it remains until it is reported as done or superseded.
     package var pendingAction: Action? {
-        if phase == .elected, !holdsPages { return .build }
+        if phase == .elected, !holdsCurrentImage { return .build }
         return pendingFetch.map { .fetch($0.image, from: $0.from) }
     }
 
-    private var holdsPages: Bool { state.image != nil && state.imageBallot == state.ballot }
+    private var holdsCurrentImage: Bool { state.image != nil && state.imageBallot == state.ballot }
 
     // MARK: sending requests
 
@@ -118,7 +118,7 @@ package struct MigrationVote: Sendable {
         case .candidate: nextRequest.kindNumber = MigrationRequest.Kind.vote.rawValue
         case .elected:
             nextRequest.kindNumber = MigrationRequest.Kind.hold.rawValue
-            nextRequest.image = holdsPages ? state.image : nil
+            nextRequest.image = holdsCurrentImage ? state.image : nil
             nextRequest.voters = voters.map(\.idText)
         case .following: return nil
         }
@@ -161,7 +161,7 @@ package struct MigrationVote: Sendable {
 
     /// Reports that the image for a `build` action is complete and durable.
     package mutating func didBuild(_ image: MigrationImage, at now: Tick) {
-        guard phase == .elected, !holdsPages else { return }
+        guard phase == .elected, !holdsCurrentImage else { return }
         if state.image != image { state.source = MigrationSource(state.outline) }
         hold(image, voters)
         votes = [identity.memberID]
@@ -214,7 +214,7 @@ package struct MigrationVote: Sendable {
             if state.lacksEntries(of: request) {
                 respond.rejectionNumber = MigrationResponse.Rejection.ownPagesOutdated.rawValue
             }
-        } else if hasOutdatedPages(request) {
+        } else if hasOutdatedImage(request) {
             respond.rejectionNumber = MigrationResponse.Rejection.senderPagesOutdated.rawValue
         } else {
             let rejection = handle(request, at: now)
@@ -228,7 +228,7 @@ package struct MigrationVote: Sendable {
     }
 
     /// Whether the sender's image lacks entries that this member knows to be committed.
-    private func hasOutdatedPages(_ request: MigrationRequest) -> Bool {
+    private func hasOutdatedImage(_ request: MigrationRequest) -> Bool {
         guard request.imageBallot > 0 || request.kind == .complete else { return false }
         if let image = state.image, request.image?.digest == image.digest { return false }
         return (request.source ?? MigrationSource(request.outline)).lacksEntries(
@@ -349,13 +349,13 @@ package struct MigrationVote: Sendable {
         case .candidate:
             phase = .elected
             // Keep an image that this member holds: a majority may have accepted it already (rule 2).
-            if let image = pagesToKeep { didBuild(image, at: now) } else { votes = [] }
-        case .elected: if let image = state.image, holdsPages { complete(image.digest, nil) }
+            if let image = imageToKeep { didBuild(image, at: now) } else { votes = [] }
+        case .elected: if let image = state.image, holdsCurrentImage { complete(image.digest, nil) }
         case .following: return
         }
     }
 
-    private var pagesToKeep: MigrationImage? {
+    private var imageToKeep: MigrationImage? {
         #if SIMULATION
             if ServerBug.takeoverMakesAnew.isPlanted { return nil }
         #endif

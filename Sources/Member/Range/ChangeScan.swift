@@ -44,7 +44,7 @@ extension ChangesResponse {
             PackedRevision(rawValue: request.position), PackedRevision(main: compacted + 1))
         let cursor = try ChangeCursor(reader: reader, from: start)
         defer { cursor.close() }
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         var (rows, keyBytes) = (0, 0)
         while try cursor.next(), cursor.revision.main <= request.through {
             if rows > 0,

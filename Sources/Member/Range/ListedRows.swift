@@ -29,7 +29,7 @@ struct ListedRows {
     private var revisions: [PackedRevision] = []
     private var position = 0
     /// The first key and the number of the rows that did not fit in `revisions`; they are scanned again when needed.
-    private var unlisted: (key: Bytes, count: Int)?
+    private var rowsToRescan: (key: Bytes, count: Int)?
     /// The encoded size of all rows.
     private(set) var byteCount = 0
     /// Whether the request's limit excluded any rows.
@@ -67,14 +67,14 @@ struct ListedRows {
     private var sortedBytes: Int { items.count * MemoryLayout<Item>.stride + valueBytes }
 
     private mutating func addInOrder(_ cursor: RangeCursor, size: Int) {
-        guard revisions.count + (unlisted?.count ?? 0) < rowsMax else {
+        guard revisions.count + (rowsToRescan?.count ?? 0) < rowsMax else {
             isTruncated = true
             return
         }
         byteCount += size
         if revisions.count < revisionsMax { return revisions.append(cursor.record.revision) }
-        if unlisted == nil { unlisted = (Bytes(Array(cursor.key)), 0) }
-        unlisted?.count += 1
+        if rowsToRescan == nil { rowsToRescan = (Bytes(Array(cursor.key)), 0) }
+        rowsToRescan?.count += 1
     }
 
     /// Drops the rows that can no longer be within the limit.
@@ -118,31 +118,32 @@ struct ListedRows {
         (items, values, valueBytes) = ([], [], 0)
     }
 
-    var hasMore: Bool { position < revisions.count || unlisted != nil }
+    var hasMore: Bool { position < revisions.count || rowsToRescan != nil }
 
     /// Returns the next row's revision; nil if the remaining rows need another scan but `revision` has been compacted.
     mutating func next(
         on reader: KeyReader, at revision: Int64
     ) throws(StorageError) -> PackedRevision? {
-        if position == revisions.count { try listMore(on: reader, at: revision) }
+        if position == revisions.count { try rescanRows(on: reader, at: revision) }
         guard position < revisions.count else { return nil }
         position += 1
         return revisions[position - 1]
     }
 
-    private mutating func listMore(on reader: KeyReader, at revision: Int64) throws(StorageError) {
-        guard let (key, count) = unlisted,
+    private mutating func rescanRows(on reader: KeyReader, at revision: Int64) throws(StorageError)
+    {
+        guard let (key, count) = rowsToRescan,
             try MetaTable(connection: reader.connection).value(.compacted) ?? 0 <= revision
         else { return }
         let cursor = try RangeCursor.make(
             reader: reader, bounds: KeyBounds(start: key, end: request.bounds.end), at: revision,
             values: .none)
         defer { cursor.close() }
-        (revisions, position, unlisted) = ([], 0, nil)
+        (revisions, position, rowsToRescan) = ([], 0, nil)
         while revisions.count < count, try cursor.next() {
             guard request.keeps(cursor.record) else { continue }
             guard revisions.count < min(revisionsMax, RangeLimits.rowsPerStep / 5) else {
-                unlisted = (Bytes(Array(cursor.key)), count - revisions.count)
+                rowsToRescan = (Bytes(Array(cursor.key)), count - revisions.count)
                 return
             }
             revisions.append(cursor.record.revision)

@@ -18,7 +18,7 @@ extension RangeCursor {
 
 extension KeyReader {
     /// The work budget for a step of a long read that starts now.
-    package var stepBound: ReadBudget {
+    package var stepBudget: ReadBudget {
         ReadBudget(
             of: self, work: RangeLimits.workPerStep, pageLoads: RangeLimits.pageLoadsPerStep)
     }
@@ -60,7 +60,7 @@ final class RangeCounter {
 
     /// Counts a bounded number of keys; true when all are counted.
     func step() throws(StorageError) -> Bool {
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         if let cursor {
             for _ in 0..<RangeLimits.rowsPerStep {
                 switch try cursor.move(until: bound) {

@@ -233,7 +233,7 @@ package final class RangeOperation {
     }
 
     private func stepDirect(_ cursor: RangeCursor) throws(StorageError) -> Progress {
-        let bound = openReader.stepBound
+        let bound = openReader.stepBudget
         while true {
             switch try cursor.move(until: bound) {
             case .key: break
@@ -292,7 +292,7 @@ package final class RangeOperation {
 
     private func stepCollecting(_ cursor: RangeCursor) throws(StorageError) -> Progress {
         let fetchMax = request.fetchLimit
-        let bound = openReader.stepBound
+        let bound = openReader.stepBudget
         for _ in 0..<RangeLimits.rowsPerStep {
             switch try cursor.move(until: bound) {
             case .key: break
@@ -368,7 +368,7 @@ package final class RangeOperation {
         let open = chunk.openMessage(1, expectedBytes: RangeLimits.partBytes)
         let start = chunk.count
         let itemsMax = emitted == 0 ? RangeLimits.firstChunkItems : Int.max
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         var taken = 0
         while rows.hasMore, taken < itemsMax, !reader.isPast(bound),
             chunk.count - start < RangeLimits.partBytes
@@ -430,7 +430,7 @@ package final class RangeOperation {
             writer.beginRangeResponse(header)
         }
         let source = other ?? openReader
-        let bound = source.stepBound
+        let bound = source.stepBudget
         while rows.hasMore, writer.count < bytesMax, !source.isPast(bound) {
             guard try appendNext(from: source, to: &writer) else { return false }
         }

@@ -89,7 +89,7 @@ package final class EtcdExporter {
         let tree = tree ?? beginHistory()
         let sizes = sizes ?? ChangeSizes(reader: reader)
         self.sizes = sizes
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
         for _ in 0..<Self.changesPerStep {
             guard try sizes.next() else {
@@ -119,7 +119,7 @@ package final class EtcdExporter {
                 try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
             }
         self.changes = changes
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         while writer.output.count < Self.bytesPerStep, !reader.isPast(bound) {
             guard try changes.next() else {
                 self.changes = nil

@@ -59,9 +59,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     /// The maximum number of terms kept; dropping the oldest makes the log appear to start later.
     private static let spansMax = 4096
     /// Each of this many newest entries keeps its checksum.
-    private static let newestMax: UInt64 = 1024
+    private static let newestSampledCount: UInt64 = 1024
     /// Each of the first this many entries keeps its checksum, so that a long log can be compared with a short one.
-    private static let firstMax: UInt64 = 64
+    private static let firstSampledCount: UInt64 = 64
     /// Any other entry keeps its checksum only if its index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024
     /// Keeps an encoded outline well below the maximum size of a message between members.
@@ -100,9 +100,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// Drops most samples of old entries.
     private mutating func thinOut() {
-        let kept = samples.prefix { $0.index <= Self.firstMax }
+        let kept = samples.prefix { $0.index <= Self.firstSampledCount }
         var rest = samples.dropFirst(kept.count).filter {
-            $0.index + Self.newestMax > last || $0.index % Self.sampleDistance == 0
+            $0.index + Self.newestSampledCount > last || $0.index % Self.sampleDistance == 0
         }
         // With millions of entries even the sparse samples are too many; the oldest are the least useful.
         if rest.count > Self.samplesMax / 2 { rest.removeFirst(Self.samplesMax / 4) }

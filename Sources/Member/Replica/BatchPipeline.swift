@@ -68,7 +68,7 @@ struct ProposedBatch {
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
 /// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or at shutdown.
-/// - A request in `begunCalls` is removed when it is responded to or retried, so an attempt is retried at most once.
+/// - A request in `retryableCalls` is removed when it is responded to or retried, so an attempt is retried at most once.
 /// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
@@ -76,7 +76,7 @@ struct BatchPipeline {
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
     /// Local clients' requests that were executed but not yet responded to, kept for a retry; never iterated.
-    private(set) var begunCalls: [CallTicket: ReplicaRequest] = [:]
+    private(set) var retryableCalls: [CallTicket: ReplicaRequest] = [:]
     /// The first committed entry of a batch whose last part is not committed yet.
     private var firstHeldPart: LogIndex?
     /// The corrupt cached pages that have caused a batch to be repeated since the last successful batch.
@@ -107,13 +107,14 @@ struct BatchPipeline {
     /// - Parameter isSoleVoter: whether commits depend only on this member's disk.
     func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
         if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
-        return count < ReplicaLimits.batchesInFlightMax || nextWindow.map { $0 <= now } ?? false
+        return count < ReplicaLimits.batchesInFlightMax
+            || nextExtraBatchAt.map { $0 <= now } ?? false
     }
 
     /// The time from which one more batch may exceed `batchesInFlightMax`; nil at the higher, absolute limit.
     ///
     /// On a high-latency link, this saves new requests from waiting a whole round trip for an earlier commit.
-    var nextWindow: Tick? {
+    var nextExtraBatchAt: Tick? {
         guard count < ReplicaLimits.batchesInFlightHighLatencyMax else { return nil }
         return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
     }
@@ -185,15 +186,19 @@ struct BatchPipeline {
 
     /// Keeps a local client's request for `takeForRetry`; a forwarded request is retried by the member that sent it.
     mutating func keepForRetry(_ request: ReplicaRequest) {
-        if case .call(let ticket) = request.origin { begunCalls[ticket] = request }
+        if case .call(let ticket) = request.origin { retryableCalls[ticket] = request }
     }
 
     mutating func noteResponded(to ticket: CallTicket) {
-        if !begunCalls.isEmpty { begunCalls[ticket] = nil }
+        if !retryableCalls.isEmpty { retryableCalls[ticket] = nil }
     }
 
     mutating func takeForRetry(_ origin: RequestOrigin) -> ReplicaRequest? {
-        if case .call(let ticket) = origin { begunCalls.removeValue(forKey: ticket) } else { nil }
+        if case .call(let ticket) = origin {
+            retryableCalls.removeValue(forKey: ticket)
+        } else {
+            nil
+        }
     }
 
     /// Turns all batches in flight into orphans when this member stops leading.

@@ -14,7 +14,7 @@ struct LeadershipTransfers {
 
     private var current: (began: Tick, callers: [Caller])?
     /// The targets of transfers that this member initiated, most recent last.
-    private var successors: [MemberID] = []
+    private var previousTargets: [MemberID] = []
     /// When the leader next checks whether it should transfer leadership.
     private var nextCheck = Tick(milliseconds: 0)
 
@@ -49,16 +49,16 @@ struct LeadershipTransfers {
     /// A tie-breaker among equally suitable targets; the lowest rank is preferred.
     ///
     /// Previous targets rank last: leadership has since returned to this member, so they may be no healthier than it.
-    func rank(of member: MemberID) -> Int { successors.firstIndex(of: member) ?? -1 }
+    func rank(of member: MemberID) -> Int { previousTargets.firstIndex(of: member) ?? -1 }
 
     /// Records the target of a transfer that this member initiated.
     mutating func note(successor: MemberID) {
-        successors.removeAll { $0 == successor }
-        successors.append(successor)
+        previousTargets.removeAll { $0 == successor }
+        previousTargets.append(successor)
     }
 
     /// Forgets previous targets that are no longer voters.
     mutating func forget(allBut voters: [MemberID]) {
-        successors.removeAll { !voters.contains($0) }
+        previousTargets.removeAll { !voters.contains($0) }
     }
 }

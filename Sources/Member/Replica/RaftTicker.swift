@@ -16,7 +16,7 @@ struct RaftTicker {
 
     mutating func start(now: Tick) { next = now }
 
-    func areDue(now: Tick) -> Bool { next <= now }
+    func isDue(now: Tick) -> Bool { next <= now }
 
     /// Skips the due ticks that would only advance counters; returns how many were skipped.
     ///

@@ -19,7 +19,9 @@ extension Replica {
         if isLeading, let start = role.leadership?.termStart {
             ownStart = max(range.lowerBound, min(start, range.upperBound))
         }
-        if range.lowerBound < ownStart { try publishOthers(range.lowerBound..<ownStart) }
+        if range.lowerBound < ownStart {
+            try publishOtherLeadersEntries(range.lowerBound..<ownStart)
+        }
         guard !repair.isStalled else { return }
         if ownStart < range.upperBound { publishOwn(through: range.upperBound.previous) }
         // The first leader generates the incarnation; for a store from an older release, a later leader does.
@@ -47,7 +49,7 @@ extension Replica {
         if entry.id.index > pages.tipState.logIndex { try pages.apply(entry) }
     }
 
-    private func publishOthers(_ range: Range<LogIndex>) throws(StorageError) {
+    private func publishOtherLeadersEntries(_ range: Range<LogIndex>) throws(StorageError) {
         var changesMembers = !publishedMembers.isKnown
         var last = EntryID.zero
         let isWatched = publication.isWatched
@@ -58,13 +60,13 @@ extension Replica {
             last = entry.id
             changesMembers = changesMembers || entry.kind == .membership
             // With watches, publish after each entry, or a compaction in the next entry could delete its events unread.
-            if isWatched { try publishOther(through: last) }
+            if isWatched { try publishAppliedEntries(through: last) }
         }
-        if !isWatched, last != .zero { try publishOther(through: last) }
-        if changesMembers { try noteMembers() }
+        if !isWatched, last != .zero { try publishAppliedEntries(through: last) }
+        if changesMembers { try reloadMembers() }
     }
 
-    private func publishOther(through last: EntryID) throws(StorageError) {
+    private func publishAppliedEntries(through last: EntryID) throws(StorageError) {
         publishPages(through: last)
         if publication.revision < pages.committedState.header.revision { try deliverFromLog() }
     }
@@ -82,7 +84,7 @@ extension Replica {
             deliver(batch)
         }
         enableLocalReads()
-        if changesMembers { guarded { () throws(StorageError) in try noteMembers() } }
+        if changesMembers { guarded { () throws(StorageError) in try reloadMembers() } }
     }
 
     /// Lets a sole voter serve reads without a quorum check, once an entry of its own term is committed.

@@ -39,7 +39,7 @@ extension Replica {
             let isIsolated = isIsolating
             let (chunk, byteCount) = takeBatchRequests(for: tip.executor)
             let logSpace = log.space
-            guard logSpace.canAccept(ReplicaLimits.preparedBytesMin) else {
+            guard logSpace.canAccept(ReplicaLimits.logReserveBytes) else {
                 // Even deletions must be written to the log first, and it has no space left.
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
@@ -47,7 +47,7 @@ extension Replica {
             // Pause defragmentation while a snapshot pins old pages: it would soon fill `MemoryBudget.pinnedBytes`,
             // which cancels the snapshot. Do not pause under the quota alarm, which defragmentation helps to clear.
             // Puts are refused then, so nothing else would cancel a slow snapshot and end the pause.
-            if !tip.executor.hasQuotaAlarm, pageMemory.servesCopy {
+            if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
                 background.pauseDefragmentation(now: now)
             }
             let due =
@@ -199,7 +199,7 @@ extension Replica {
             throw .tooLarge(what: "a batch of \(byteCount) bytes for the log")
         }
         // Check for space now: if the log refused the entry after the proposal, the batch could not be rolled back.
-        guard log.space.canAccept(byteCount + ReplicaLimits.preparedBytesBehindBatch),
+        guard log.space.canAccept(byteCount + ReplicaLimits.logReserveBytesAfterBatch),
             try diskSpace.hasSpaceForBatch(
                 of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
         else { throw .disk(.full(path: "log")) }

@@ -64,7 +64,7 @@ extension Replica {
             || (node.role == .leader && tip == nil)
         output.report(.repaired(restarts: needsRestart))
         guard !needsRestart, !publishedMembers.isKnown else { return }
-        guarded { () throws(StorageError) in try noteMembers() }
+        guarded { () throws(StorageError) in try reloadMembers() }
     }
 
     private var isOnlyMember: Bool { node.membership.members == [node.id] }

@@ -10,12 +10,12 @@ package import Storage
 
 extension Replica {
     /// Publishes the recovered state at startup.
-    func noteRestored() throws(StorageError) {
+    func publishRecoveredState() throws(StorageError) {
         publication.advance(to: pages.committedState.header.revision)
         publishStatus()
         status.committed = node.commit
         status.isLearner = node.membership.learners.contains(node.id)
-        try noteMembers()
+        try reloadMembers()
     }
 
     /// Handles a change of Raft's configuration, committed or not.
@@ -55,7 +55,7 @@ extension Replica {
     }
 
     /// Reloads the member table, which may have changed.
-    func noteMembers() throws(StorageError) {
+    func reloadMembers() throws(StorageError) {
         guard pages.committedState.pageCount > 0 else { return }
         let rows: [MemberRow]
         let removed: [UInt64]

@@ -59,7 +59,7 @@ extension Replica {
             backlog.putBack(requests.dropFirst(begun))
             requests = requests.prefix(begun)
             if begun > 1 || !due.isEmpty {
-                return try retryInIsolation(withoutSlowRequest(requests, responses), due)
+                return try retryInIsolation(failingSlowRequest(requests, responses), due)
             }
         }
         let isTooLarge = if case .tooLarge = error { true } else { false }
@@ -91,7 +91,7 @@ extension Replica {
     /// Fails a discarded batch's last request if it ran out of processor time, and returns the requests to retry.
     ///
     /// That request would run out of time again, even in a batch of its own.
-    private func withoutSlowRequest(
+    private func failingSlowRequest(
         _ requests: ArraySlice<ReplicaRequest>, _ responses: [ProposedBatch.Response]
     ) -> ArraySlice<ReplicaRequest> {
         guard tip?.executor.allowance.isSpent == true, let response = responses.last,

@@ -15,7 +15,7 @@ extension Replica {
         guard bytes > 0 else { return true }
         // Refuse entries while the disk is behind, or they would pile up: the leader sends more at every heartbeat.
         guard !saves.isFull, !waitsForPageMemory(),
-            log.space.canAccept(ReplicaLimits.preparedBytesMin + bytes)
+            log.space.canAccept(ReplicaLimits.logReserveBytes + bytes)
         else { return false }
         role.followerState?.noteAccepted()
         return true

@@ -30,7 +30,7 @@ extension Replica {
     /// - Parameter carriedState: the previous writer's in-memory state, if this member was already leading.
     private func openTip(with carriedState: Executor.CarriedState?) throws(StorageError) {
         let connection = try openWriter()
-        if try !isBootstrapped(connection) { try bootstrap(connection) }
+        if try !hasCurrentSchema(connection) { try createOrUpgradeSchema(connection) }
         let executor = try Executor(
             connection: connection, identity: settings.identity, settings: settings.executor,
             leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
@@ -68,7 +68,7 @@ extension Replica {
         return connection
     }
 
-    private func isBootstrapped(_ connection: Connection) throws(StorageError) -> Bool {
+    private func hasCurrentSchema(_ connection: Connection) throws(StorageError) -> Bool {
         guard try Schema.isCurrent(on: connection) else { return false }
         if status.incarnation != 0 { return true }
         return try MetaTable(connection: connection).value(.incarnation) != nil
@@ -76,7 +76,7 @@ extension Replica {
 
     // Creates the tables of a new cluster, or upgrades those of an older release, and picks the random incarnation if
     // there is none. Followers receive all this as ordinary page changes.
-    private func bootstrap(_ connection: Connection) throws(StorageError) {
+    private func createOrUpgradeSchema(_ connection: Connection) throws(StorageError) {
         var header = StateHeader(revision: 1, compactedRevision: -1)
         try connection.execute("BEGIN IMMEDIATE")
         if try Schema.exists(on: connection) {

@@ -106,7 +106,7 @@ extension Replica {
     /// It returns false if the quorum needs this disk, or if the other disks are just as slow. A leadership transfer
     /// would not help then, because the election and the next leader would wait for the same disks.
     private func isDiskBehind() -> Bool {
-        saves.areBehind(now: now, tolerance: settings.electionTimeoutMilliseconds) {
+        saves.lagBehindPeers(now: now, tolerance: settings.electionTimeoutMilliseconds) {
             node.isHeldByOthers(through: $0)
         }
     }

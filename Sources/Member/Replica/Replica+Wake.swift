@@ -50,7 +50,7 @@ extension Replica {
         }
         wake.add(reads.peerWaitDeadline)
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
-        if !status.readsLocally, !hasWindow { wake.add(pipeline.nextWindow) }
+        if !status.readsLocally, !hasWindow { wake.add(pipeline.nextExtraBatchAt) }
         if isSingleNode { wake.add(reads.nextRetry) }
         // Overdue background work must have been blocked in the last turn, so retry after a tick instead of spinning.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
@@ -73,7 +73,7 @@ extension Replica {
 
     /// Whether any blocked work needs periodic retries.
     private var isWaiting: Bool {
-        corruption != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
+        corruption != nil || reads.waitingCount > 0 || hasDeferredEntryReads || !leaseLists.isEmpty
             // Requests queued behind uncommitted batches need no timer, because the commit wakes the replica.
             || !backlog.isEmpty && (pipeline.isEmpty || isThrottled)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
@@ -101,10 +101,10 @@ extension Replica {
     /// until a follower's response or the next heartbeat wakes the replica.
     package var awaitsSaves: Bool {
         // A sole voter has no heartbeats that would wake it later.
-        status.readsLocally || saves.holdsMessages || awaitsLoads || saves.isFull
+        status.readsLocally || saves.holdsMessages || hasDeferredEntryReads || saves.isFull
             || node.awaitsSave
     }
 
     /// Whether followers wait for entries that must first be read from disk.
-    private var awaitsLoads: Bool { role.leadership?.deferredReads.isEmpty == false }
+    private var hasDeferredEntryReads: Bool { role.leadership?.deferredReads.isEmpty == false }
 }

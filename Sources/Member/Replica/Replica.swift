@@ -188,7 +188,7 @@ package final class Replica {
         // An initial linearizable read: once it may be served, the member is ready to serve clients.
         reads.add(.reader(.replica))
         guarded { () throws(StorageError) in
-            try noteRestored()
+            try publishRecoveredState()
             if !awaitsBootstrapQuorum { try perform(node.step(.tick)) }
         }
         turn(now: now)
@@ -304,7 +304,7 @@ package final class Replica {
     /// `turn`, after the waiting messages, because one of them may be a heartbeat that shows the leader is alive.
     package func beginTurn(now: Tick) {
         self.now = max(self.now, now)
-        guard ticks.areDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
+        guard ticks.isDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
         node.skip(ticks: ticks.skip(before: node.ticksUntilDue, now: now))
     }
 

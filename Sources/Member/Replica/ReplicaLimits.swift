@@ -38,9 +38,9 @@ package enum ReplicaLimits {
     /// A batch may then read 1,000 pages, about two per request. At the uncached cost, a batch, and thus a disk sync,
     /// would cover at most 100 puts to scattered keys. If the pages turn out not to be cached, one batch takes a
     /// second, and the next is limited to 100 pages again.
-    static let changesPerQuickPageLoad = 10
+    static let changesPerCachedPageLoad = 10
     /// The file is assumed to be cached after a turn that averaged at least this many page loads per millisecond.
-    static let quickPageLoadsPerMillisecond: UInt64 = 10
+    static let cachedPageLoadsPerMillisecond: UInt64 = 10
     /// A turn with fewer page loads is too short to show whether the file is cached, as turns are timed in whole ms.
     static let sampledPageLoadsMin = 50
     /// A deletion counts as one extra change for every this many bytes of its key.
@@ -85,9 +85,9 @@ package enum ReplicaLimits {
     static let overlayDoublingsMax = 4
 
     /// Log space that is reserved for one batch and the writes that follow from it, in case the disk fills up.
-    static let preparedBytesMin = 8 << 20
-    /// The part of `preparedBytesMin` that must remain after a batch, for the log's framing and for votes.
-    static let preparedBytesBehindBatch = 1 << 20
+    static let logReserveBytes = 8 << 20
+    /// The part of `logReserveBytes` that must remain after a batch, for the log's framing and for votes.
+    static let logReserveBytesAfterBatch = 1 << 20
 
     /// Requests that may wait for execution; the excess is refused as "too many requests" (G14).
     package static let queuedRequestsMax = 20_000

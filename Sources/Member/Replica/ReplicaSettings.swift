@@ -95,7 +95,7 @@ package struct ReplicaSettings: Sendable {
     static let ticksPerHeartbeat = 4
 
     /// The default lower bound of the fast failover threshold, however short the heartbeat interval is.
-    static let suspicionMillisecondsMin = 250
+    static let failoverMillisecondsMin = 250
 
     /// If a tick is overdue by more than this, the process is assumed to have paused, and the missed ticks are dropped.
     var lateMilliseconds: UInt64 {

@@ -83,7 +83,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// Whether no leader was known since the process began.
-    package var hadNoLeader: Bool { leaderlessPeriod == 0 }
+    package var hasNeverHadLeader: Bool { leaderlessPeriod == 0 }
 
     /// The cluster incarnation of this member's data (`MetaTable.Name.incarnation`); 0 if not yet known.
     package var incarnation: UInt64 {
@@ -98,12 +98,12 @@ package final class SharedStatus: Sendable {
     }
 
     /// Whether no member has connected to this process yet (`PeerHistory.hasNoInboundPeer`).
-    var isUnreached: Bool {
+    var hasNoInboundPeer: Bool {
         get { atomicUnreached.load(ordering: .relaxed) }
         set { atomicUnreached.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether `isUnreached` holds and the member table lists none of this member's advertised peer URLs.
+    /// Whether `hasNoInboundPeer` holds and the member table lists none of this member's advertised peer URLs.
     package var isURLUnconfirmed: Bool {
         get { atomicURLUnconfirmed.load(ordering: .relaxed) }
         set { atomicURLUnconfirmed.store(newValue, ordering: .relaxed) }

@@ -10,7 +10,7 @@
 /// until it has three quarters of that number.
 struct Coalescer {
     /// The value of `begun` when the last group was sent.
-    private var covered = 0
+    private var begunAtLastSend = 0
     /// The size of the last group.
     private(set) var last = 0
     /// The value of `begun` at which the next group is sent.
@@ -19,16 +19,16 @@ struct Coalescer {
     private(set) var until = Tick(milliseconds: 0)
 
     mutating func sent(begun: Int) {
-        last = begun - covered
-        covered = begun
+        last = begun - begunAtLastSend
+        begunAtLastSend = begun
         until = Tick(milliseconds: 0)
     }
 
     /// Starts collecting the next group, once the response to the last group has arrived.
     mutating func responseReceived(begun: Int, now: Tick) {
-        let clients = last + begun - covered
+        let clients = last + begun - begunAtLastSend
         guard clients >= ReplicaLimits.coalescingMin else { return }
-        target = covered + clients * 3 / 4
+        target = begunAtLastSend + clients * 3 / 4
         until = now.advanced(milliseconds: ReplicaLimits.coalescingMilliseconds)
     }
 

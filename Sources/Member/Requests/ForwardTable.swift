@@ -79,7 +79,7 @@ struct ForwardTable {
     /// The earliest time at which a request may have to be failed; nil if no request has a pending failure.
     private(set) var nextDeadline: Tick?
     /// The members that announced, on their latest connection, that they refuse requests sent in another term.
-    private var termCheckers: [MemberID] = []
+    private var termCheckingMembers: [MemberID] = []
     /// Every traceable request that was sent before this term has been resolved from the log.
     private var settledTerm: Term = .zero
     /// The fence that the leader has executed and whose index is not applied here yet.
@@ -183,7 +183,7 @@ struct ForwardTable {
         -> ForwardedRequest
     {
         let sequence = first + UInt64(sent.count)
-        let isTraceable = termCheckers.contains(leader)
+        let isTraceable = termCheckingMembers.contains(leader)
         sent.append(
             Sent(
                 request: request, sequence: sequence, leader: leader, isTraceable: isTraceable,
@@ -207,8 +207,8 @@ struct ForwardTable {
     /// Records whether the peer on a new connection refuses requests from other terms, and ends a pause.
     mutating func connected(to member: MemberID, checksTerm: Bool) {
         resume()
-        termCheckers.removeAll { $0 == member }
-        if checksTerm { termCheckers.append(member) }
+        termCheckingMembers.removeAll { $0 == member }
+        if checksTerm { termCheckingMembers.append(member) }
     }
 
     private func position(of sequence: UInt64) -> Int? {

@@ -15,11 +15,11 @@ package final class ReplicaInbox: @unchecked Sendable {
     private var notifications: [ReplicaNotification] = []
     private var messageBytes = 0
     /// Whether a turn is running or scheduled, so that no wakeup is needed.
-    private var isTurning = false
+    private var isTurnPending = false
     /// Which requests do not wake the replica.
     private var coalescing = CoalescedRequests.nothing
     /// How many of `notifications` only report that a log write has become durable (a save).
-    private var savedCount = 0
+    private var saveNotificationCount = 0
     /// Whether a finished save wakes the replica.
     private var awaitsSaves = true
     package let status: SharedStatus
@@ -81,14 +81,14 @@ package final class ReplicaInbox: @unchecked Sendable {
         monitor.lock()
         notifications.append(item)
         guard case .saved = item else { return unlockAndWake() }
-        savedCount += 1
+        saveNotificationCount += 1
         unlockAndWake(unless: !awaitsSaves)
     }
 
     /// Unlocks the monitor, and wakes the replica unless a turn is already running or scheduled.
     private func unlockAndWake(unless isHeld: Bool = false) {
-        let wakes = !isHeld && !isTurning
-        if wakes { isTurning = true }
+        let wakes = !isHeld && !isTurnPending
+        if wakes { isTurnPending = true }
         monitor.unlock()
         if wakes { wake() }
     }
@@ -98,12 +98,12 @@ package final class ReplicaInbox: @unchecked Sendable {
         _ requests: inout [ReplicaRequest], _ notifications: inout [ReplicaNotification]
     ) {
         monitor.lock()
-        isTurning = true
+        isTurnPending = true
         swap(&self.requests, &requests)
         swap(&self.notifications, &notifications)
         requestBytes = 0
         messageBytes = 0
-        savedCount = 0
+        saveNotificationCount = 0
         monitor.unlock()
     }
 
@@ -119,13 +119,13 @@ package final class ReplicaInbox: @unchecked Sendable {
         defer { monitor.unlock() }
         self.coalescing = coalescing
         self.awaitsSaves = awaitsSaves
-        isTurning =
-            notifications.count > (awaitsSaves ? 0 : savedCount)
+        isTurnPending =
+            notifications.count > (awaitsSaves ? 0 : saveNotificationCount)
             || requests.contains {
                 !coalescing.holds(
                     isForReadsOnly: $0.isReadIndex, isForLogOnly: $0.body.kind.isLogged,
                     readsBegun: status.readsBegun)
             }
-        return isTurning
+        return isTurnPending
     }
 }

@@ -22,15 +22,15 @@ struct AlarmRegistry {
     private let table: AlarmTable
     private let meta: MetaTable
     /// This member's id, under which automatic alarms are raised.
-    private let own: UInt64
+    private let ownID: UInt64
     private(set) var rows: [AlarmRow]
     /// Whether NOSPACE was raised because of the quota, and so clears automatically.
     private(set) var isRaisedByQuota: Bool
 
-    init(connection: Connection, own: UInt64) throws(StorageError) {
+    init(connection: Connection, ownID: UInt64) throws(StorageError) {
         table = AlarmTable(connection: connection)
         meta = MetaTable(connection: connection)
-        self.own = own
+        self.ownID = ownID
         rows = try table.all()
         isRaisedByQuota = try meta.value(.quotaAlarm) != nil
         #if SIMULATION
@@ -63,12 +63,12 @@ struct AlarmRegistry {
     mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         try clearNoSpace(cause)
         // If this member's alarm exists without a cause, an operator raised it. Record none, so that it stays raised.
-        let row = AlarmRow(member: own, kind: AlarmType.noSpace.rawValue)
+        let row = AlarmRow(member: ownID, kind: AlarmType.noSpace.rawValue)
         if rows.contains(row) {
-            guard try !causes(of: own).isEmpty else { return }
+            guard try !causes(of: ownID).isEmpty else { return }
         }
         try raise(row)
-        try meta.set(cause.name, to: Int64(bitPattern: own))
+        try meta.set(cause.name, to: Int64(bitPattern: ownID))
         if cause == .quota { isRaisedByQuota = true }
     }
 

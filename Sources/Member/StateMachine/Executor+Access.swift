@@ -89,16 +89,16 @@ extension Executor {
 
     private func checkWritableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
         guard !authRegistry.covers(id, access.grant) else { return }
-        try eachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.write(bounds) }
+        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.write(bounds) }
         if leases[id] != nil { authRegistry.note(access.grant, covering: id) }
     }
 
     private func checkReadableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
-        try eachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.read(bounds) }
+        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.read(bounds) }
     }
 
     /// Calls `check` for every key that is attached to a lease, and refuses the request at the first error.
-    package func eachKey(
+    package func checkEachKey(
         ofLease id: Int64, _ check: (KeyBounds) throws(EtcdError) -> Void
     ) throws(RequestFailure) {
         var refusal: EtcdError?

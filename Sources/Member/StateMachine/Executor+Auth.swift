@@ -62,7 +62,7 @@ extension Executor {
         let row = AuthUserRow(
             name: name, hash: hasNoPassword ? [] : request.hashedPassword.utf8Bytes,
             hasNoPassword: hasNoPassword)
-        try admitAuth(AuthState.rowBytes + name.count + row.hash.count)
+        try checkAuthMemory(AuthState.rowBytes + name.count + row.hash.count)
         try writeAuth { (table) throws(StorageError) in try table.setUser(row) }
     }
 
@@ -79,7 +79,7 @@ extension Executor {
         var row = try user(request.name.utf8Bytes)
         let oldBytes = row.hash.count
         if !row.hasNoPassword { row.hash = request.hashedPassword.utf8Bytes }
-        try admitAuth(row.hash.count - oldBytes)
+        try checkAuthMemory(row.hash.count - oldBytes)
         try storing { () throws(StorageError) in try logins.endAll(of: row.name) }
         try writeAuth { (table) throws(StorageError) in try table.setUser(row) }
     }
@@ -92,7 +92,7 @@ extension Executor {
         guard row.roles.count < AuthLimits.rolesPerUserMax else {
             throw .refused(.tooManyRequests)
         }
-        try admitAuth(AuthState.rowBytes + role.count)
+        try checkAuthMemory(AuthState.rowBytes + role.count)
         try writeAuth { (table) throws(StorageError) in try table.grant(role, to: name) }
     }
 
@@ -110,7 +110,7 @@ extension Executor {
         guard !name.isEmpty else { throw .refused(.roleNameEmpty) }
         guard auth.role(name) == nil else { throw .refused(.roleExists) }
         guard auth.roles.count < AuthLimits.rolesMax else { throw .refused(.tooManyRequests) }
-        try admitAuth(AuthState.rowBytes + name.count)
+        try checkAuthMemory(AuthState.rowBytes + name.count)
         try writeAuth { (table) throws(StorageError) in try table.addRole(name) }
     }
 
@@ -137,7 +137,7 @@ extension Executor {
         guard !isNew || row.permissions.count < AuthLimits.permissionsPerRoleMax else {
             throw .refused(.tooManyRequests)
         }
-        if isNew { try admitAuth(permission.byteCount) }
+        if isNew { try checkAuthMemory(permission.byteCount) }
         try writeAuth { (table) throws(StorageError) in
             try table.setPermission(permission, of: row.name)
         }
@@ -184,7 +184,7 @@ extension Executor {
     // MARK: reading and writing
 
     /// Refuses a change that would grow the auth tables beyond the budget of the member with the least memory.
-    private func admitAuth(_ addedBytes: Int) throws(RequestFailure) {
+    private func checkAuthMemory(_ addedBytes: Int) throws(RequestFailure) {
         guard addedBytes > 0, auth.byteCount + addedBytes > batch.budget.authBytes else { return }
         throw .refused(.tooManyRequests)
     }

@@ -28,7 +28,7 @@ extension Executor {
         guard keys.changeCount < settings.changesPerRequestMax else {
             throw .refused(.requestTooLarge)
         }
-        let live = try request.needsFormer ? liveRecord(of: request.key) : nil
+        let live = try request.needsCurrentRecord ? liveRecord(of: request.key) : nil
         if request.lease != 0, leases[request.lease] == nil { throw .refused(.leaseNotFound) }
         if request.ignoreValue || request.ignoreLease, live == nil { throw .refused(.keyNotFound) }
         let lease = request.ignoreLease ? live?.lease ?? 0 : request.lease
@@ -84,5 +84,5 @@ extension Executor {
 
 extension PutRequest {
     /// Whether the put depends on the key's current record, or returns it.
-    fileprivate var needsFormer: Bool { prevKV || ignoreValue || ignoreLease }
+    fileprivate var needsCurrentRecord: Bool { prevKV || ignoreValue || ignoreLease }
 }

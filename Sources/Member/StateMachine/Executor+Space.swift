@@ -56,7 +56,7 @@ extension Executor {
     }
 
     /// Returns whether the quota alarm can be cleared, given the bytes in use in the published state.
-    func isQuotaAlarmOver(bytesInUse: Int64) -> Bool {
+    func canClearQuotaAlarm(bytesInUse: Int64) -> Bool {
         guard hasQuotaAlarm else { return false }
         guard let quota = settings.quotaBytes else { return true }
         return bytesInUse <= QuotaThresholds.low(quota)

@@ -10,7 +10,7 @@ extension Executor {
         try refuseIfCorrupt()
         let cost = Executor.cost(of: request)
         // Kubernetes must write its compaction key before it can compact, so that write is exempt from the quota.
-        if cost > 0, !request.onlyClaimsCompaction { try admit(cost: cost) }
+        if cost > 0, !request.writesOnlyCompactionKey { try admit(cost: cost) }
         let view = currentView
         let path = try view.path(of: request)
         try view.check(request, path) { leases[$0] != nil }
@@ -104,13 +104,14 @@ extension TxnRequest {
     ///
     /// An API server compacts only after writing this key. If NOSPACE blocked that write, the space would never be
     /// reclaimed (etcd-io/etcd#14595).
-    package var onlyClaimsCompaction: Bool {
-        success.allSatisfy(\.onlyClaimsCompaction) && failure.allSatisfy(\.onlyClaimsCompaction)
+    package var writesOnlyCompactionKey: Bool {
+        success.allSatisfy(\.writesOnlyCompactionKey)
+            && failure.allSatisfy(\.writesOnlyCompactionKey)
     }
 }
 
 extension RequestOp {
-    fileprivate var onlyClaimsCompaction: Bool {
+    fileprivate var writesOnlyCompactionKey: Bool {
         switch self {
         case .put(let request):
             request.key == Self.compactionKey && request.lease == 0

@@ -135,7 +135,7 @@ package final class Executor {
         logins = try LoginRegistry(
             connection: connection, lifetimeMilliseconds: settings.loginLifetimeMilliseconds,
             now: now, onRow: onRow)
-        alarmRegistry = try AlarmRegistry(connection: connection, own: identity.memberID)
+        alarmRegistry = try AlarmRegistry(connection: connection, ownID: identity.memberID)
         memberRegistry = try MemberRegistry(connection: connection)
         compaction = CompactionMark(try compactor.compacted())
         var leases = LeaseClock()

@@ -21,7 +21,7 @@ struct LoginRegistry {
             onRow()
         }
         #if SIMULATION
-            if ServerBug.loginsEndWithLeader.isPlanted { clock.endAll(now: now) }
+            if ServerBug.loginsEndWithLeader.isPlanted { clock.expireAll(now: now) }
         #endif
         self.clock = clock
     }

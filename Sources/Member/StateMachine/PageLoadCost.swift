@@ -16,8 +16,8 @@ struct PageLoadCost {
         let count = loads - loadsBefore
         loadsBefore = loads
         guard count >= ReplicaLimits.sampledPageLoadsMin else { return }
-        let isQuick = milliseconds * ReplicaLimits.quickPageLoadsPerMillisecond <= UInt64(count)
+        let isQuick = milliseconds * ReplicaLimits.cachedPageLoadsPerMillisecond <= UInt64(count)
         changesPerLoad =
-            isQuick ? ReplicaLimits.changesPerQuickPageLoad : ReplicaLimits.changesPerPageLoad
+            isQuick ? ReplicaLimits.changesPerCachedPageLoad : ReplicaLimits.changesPerPageLoad
     }
 }

@@ -96,7 +96,7 @@ package struct TxnView {
     ) throws(RequestFailure) {
         var deletedFrom: Bytes?
         try checkPuts(txn, path, &deletedFrom, leaseExists: leaseExists)
-        var lists = ListMeasure()
+        var lists = RangeSizeEstimate()
         try checkRanges(txn, path, &lists)
     }
 
@@ -140,7 +140,7 @@ package struct TxnView {
     /// The response size of the ranges that follow a put, measured before anything is written.
     ///
     /// One request cannot be rolled back alone, so refusing an oversized response after the put would fail the batch.
-    private struct ListMeasure {
+    private struct RangeSizeEstimate {
         var bytes = 0
         var hasPut = false
         /// Ranges after a deletion are not measured, because the deleted keys will not be in them.
@@ -150,7 +150,7 @@ package struct TxnView {
     // Checks the revision and the size of each range. A negative revision is compared with the compacted revision like
     // any other, although a Range outside a transaction takes it to mean the current revision.
     private func checkRanges(
-        _ txn: TxnRequest, _ path: TxnPath, _ lists: inout ListMeasure
+        _ txn: TxnRequest, _ path: TxnPath, _ lists: inout RangeSizeEstimate
     ) throws(RequestFailure) {
         var nested = path.nested.makeIterator()
         for operation in path.succeeded ? txn.success : txn.failure {
@@ -164,7 +164,7 @@ package struct TxnView {
                 guard isAvailable else { throw .refused(.compacted) }
                 guard lists.hasPut, !lists.hasDeleted else { break }
                 try admitRange()
-                lists.bytes += try listBytes(request)
+                lists.bytes += try resultBytes(request)
                 // Check the read budget now: if execution ran out of it on the same range, the put would be written.
                 try admitRange()
                 guard lists.bytes <= responseBytesMax else {
@@ -183,7 +183,7 @@ package struct TxnView {
     }
 
     /// Returns the size of a range's result before the transaction, or 0 if measuring it is costly or unnecessary.
-    private func listBytes(_ request: RangeRequest) throws(RequestFailure) -> Int {
+    private func resultBytes(_ request: RangeRequest) throws(RequestFailure) -> Int {
         // Skip a single key, unless it is read at an old revision: that can be slow enough to use up the read budget.
         guard !request.rangeEnd.isEmpty || request.revision > 0, request.isPlain, !request.countOnly
         else { return 0 }

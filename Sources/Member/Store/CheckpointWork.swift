@@ -66,7 +66,7 @@ package final class CheckpointWork: @unchecked Sendable {
     /// The page that the next scrub begins with.
     private var scrubPage: UInt32 = 1
     /// Whether the final checkpoint of the shutdown was attempted.
-    private var hasTriedLast = false
+    private var hasTriedFinalCheckpoint = false
     /// Whether the database file contains a partially written checkpoint.
     package private(set) var isWritingFile = false
     /// Whether a checkpoint was abandoned partway; the store then accepts no further checkpoints.
@@ -115,7 +115,7 @@ package final class CheckpointWork: @unchecked Sendable {
     func logFailed() { withShared { $0.hasLogFailed = true } }
 
     /// Whether the worker should be woken after a log write.
-    var isAwaited: Bool {
+    var needsWakeup: Bool {
         let (awaited, pinnedBytes) = withShared { ($0.awaited, $0.pinnedBytes) }
         return switch awaited {
         case .nothing: false
@@ -163,14 +163,14 @@ package final class CheckpointWork: @unchecked Sendable {
         guard running == nil else { return proceedWithCheckpoint(now: now, pages: count) }
         if withShared({ $0.isEnding }) {
             // After a final checkpoint the database file can be opened without the log.
-            guard !hasTriedLast, !isAbandoned else { return .ended }
-            hasTriedLast = true
+            guard !hasTriedFinalCheckpoint, !isAbandoned else { return .ended }
+            hasTriedFinalCheckpoint = true
             begin()
         } else if let due = nextCheck {
             if now >= due {
                 nextCheck = nil
                 if check() { begin() }
-            } else if isAwaited {
+            } else if needsWakeup {
                 begin()
             } else {
                 return .wait(until: due)
@@ -275,7 +275,7 @@ package final class CheckpointWork: @unchecked Sendable {
             trend = LoadTrend()
             return nil
         }
-        guard !isSuperseded(begun), try mayFindSpace(begun) else { return nil }
+        guard !isSuperseded(begun), try shouldAttempt(begun) else { return nil }
         intent = try log.append(checkpointIntent: begun.intent)
         (isIntentDurable, intentDeadline) = (false, nil)
         return begun
@@ -341,7 +341,7 @@ package final class CheckpointWork: @unchecked Sendable {
     /// Returns whether to attempt the checkpoint; always true unless the last attempt ran out of space.
     ///
     /// The disk is queried outside the lock.
-    private func mayFindSpace(_ checkpoint: Checkpoint) throws(StorageError) -> Bool {
+    private func shouldAttempt(_ checkpoint: Checkpoint) throws(StorageError) -> Bool {
         guard withSpace({ $0.lastAttemptLackedSpace }) else { return true }
         let hasFreeSpace = try checkpoint.hasSpace()
         return withSpace { $0.mayTry(hasFreeSpace: hasFreeSpace) }

@@ -110,7 +110,7 @@ package struct OpenedStore {
     /// Applies the entries that are not known to be committed; returns their number.
     ///
     /// Only for offline commands on the sole surviving member.
-    package func applyRest() throws(StorageError) -> Int {
+    package func applyUncommitted() throws(StorageError) -> Int {
         var parts = BatchParts()
         for entry in entries { try Self.publish(entry, &parts, on: pages) }
         return entries.count
@@ -205,7 +205,7 @@ package struct OpenedStore {
         // The fast failover threshold has a fixed default minimum, however short the heartbeat interval is, because
         // executing one batch can delay the leader's heartbeats for part of that time.
         let given = Int(settings.failoverTimeoutMilliseconds)
-        let threshold = given > 0 ? given : ReplicaSettings.suspicionMillisecondsMin
+        let threshold = given > 0 ? given : ReplicaSettings.failoverMillisecondsMin
         let suspicion = max(
             ReplicaSettings.ticksPerHeartbeat * 5 / 2, threshold / Int(settings.tickMilliseconds))
         if preVote, settings.fastFailover, suspicion <= configuration.electionTimeoutTicks {

@@ -14,7 +14,7 @@ package struct FetchPlan {
     /// The delay before retrying a failed transfer.
     private static let retryMilliseconds: UInt64 = 500
     /// The retry delay after a full disk; longer, because each attempt may waste most of a snapshot transfer.
-    private static let fullMilliseconds: UInt64 = 30_000
+    private static let diskFullRetryMilliseconds: UInt64 = 30_000
 
     package init() {}
 
@@ -38,6 +38,7 @@ package struct FetchPlan {
         isFetching = false
         if let error { trust.failed(error) }
         let isFull = if case .disk(.full)? = error { true } else { false }
-        next = now.advanced(milliseconds: isFull ? Self.fullMilliseconds : Self.retryMilliseconds)
+        next = now.advanced(
+            milliseconds: isFull ? Self.diskFullRetryMilliseconds : Self.retryMilliseconds)
     }
 }

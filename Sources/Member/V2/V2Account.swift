@@ -105,7 +105,7 @@ package struct V2User: Equatable {
         var user = self
         (user.grant, user.revoke) = (nil, nil)
         if !change.password.isEmpty { user.password = change.password }
-        var left = V2Texts(roles)
+        var left = V2StringSet(roles)
         for role in change.grant ?? [] {
             guard left.insert(role) else {
                 throw V2AccountRefusal(
@@ -167,7 +167,7 @@ package struct V2Permissions: Equatable {
         func joined(
             _ own: [String]?, _ others: [String]?, _ kind: String
         ) throws(V2AccountRefusal) -> [String] {
-            var all = V2Texts(own)
+            var all = V2StringSet(own)
             for pattern in others ?? [] where !all.insert(pattern) {
                 throw V2AccountRefusal(
                     409, "auth: Granting duplicate \(kind) permission \(pattern)")
@@ -181,7 +181,7 @@ package struct V2Permissions: Equatable {
 
     fileprivate func revoking(_ fewer: V2Permissions) -> V2Permissions {
         func left(_ own: [String]?, _ others: [String]?) -> [String] {
-            var all = V2Texts(own)
+            var all = V2StringSet(own)
             for pattern in others ?? [] { _ = all.remove(pattern) }
             return all.list
         }
@@ -249,7 +249,7 @@ package struct V2Role: Equatable {
 }
 
 /// A set of strings compared by bytes, not by Unicode equivalence.
-private struct V2Texts {
+private struct V2StringSet {
     private var texts: Set<[UInt8]>
 
     init(_ list: [String]?) {

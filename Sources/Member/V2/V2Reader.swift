@@ -98,7 +98,7 @@ package struct V2Reader {
     ///
     /// - Parameter isCurrent: called during the query; returns whether the cached v3 auth state is up to date.
     /// - Returns: nil if the general path is needed: the key is missing, is a directory or has a TTL, or auth is on.
-    package func plainResponse(
+    package func fastPathResponse(
         at path: V2Path, _ isCurrent: () -> Bool
     ) throws(StorageError) -> V2Response? {
         guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else {

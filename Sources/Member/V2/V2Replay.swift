@@ -38,7 +38,7 @@ extension V2Tree {
                 }
             }
             if change.root == .auth, change.path.names.isEmpty {
-                try makeAccounts(command)
+                try replayAuthRootCreation(command)
                 return 0
             }
             var byteCount = 0
@@ -66,7 +66,7 @@ extension V2Tree {
     private static let earliestExpiry: Int64 = 946_684_800_000_000_000
 
     /// Replays etcd's creation of the auth root, which always exists here, by only advancing the index.
-    private func makeAccounts(_ command: V2Command) throws(V2Failure) {
+    private func replayAuthRootCreation(_ command: V2Command) throws(V2Failure) {
         try storingV2 { () throws(StorageError) in
             guard command.operation == .create,
                 try tables.children(of: V2Path.Root.auth.rawValue, limit: 1).isEmpty

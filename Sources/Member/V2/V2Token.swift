@@ -19,7 +19,7 @@ package struct V2Token: Hashable, Sendable {
     /// Parses a token; nil unless the text is 32 lowercase hex digits.
     package init?(_ text: some Sequence<UInt8>) {
         name = Array(text)
-        guard name.count == Self.digitCount, Self.areDigits(name) else { return nil }
+        guard name.count == Self.digitCount, Self.isLowercaseHex(name) else { return nil }
     }
 
     /// Creates a token from `byteCount` cryptographically random bytes.
@@ -38,7 +38,7 @@ package struct V2Token: Hashable, Sendable {
         V2Path(.keys, names: Self.registry.names + [name])
     }
 
-    private static func areDigits(_ text: [UInt8]) -> Bool {
+    private static func isLowercaseHex(_ text: [UInt8]) -> Bool {
         text.allSatisfy {
             (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0)
                 || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains($0)
@@ -47,7 +47,7 @@ package struct V2Token: Hashable, Sendable {
 
     /// Whether `id` has the form of a member ID.
     package static func isMember(_ id: [UInt8]) -> Bool {
-        (1...idDigitsMax).contains(id.count) && areDigits(id)
+        (1...idDigitsMax).contains(id.count) && isLowercaseHex(id)
     }
 
     /// Returns whether the token alone permits an access; it permits only reads within the token's directory.

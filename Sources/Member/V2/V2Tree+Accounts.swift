@@ -36,7 +36,7 @@ extension V2Tree {
     // MARK: enabling auth
 
     private func setAuthEnabled(_ isOn: Bool, now: Tick) throws(V2Failure) -> V2Response {
-        guard try reader.checksUsers() != isOn else {
+        guard try reader.isV2AuthEnabled() != isOn else {
             throw .account(V2AccountRefusal(409, "auth: already \(isOn ? "enabled" : "disabled")"))
         }
         if isOn {
@@ -95,7 +95,7 @@ extension V2Tree {
     }
 
     private func removeUser(_ name: String, now: Tick) throws(V2Failure) -> V2Response {
-        let isAuthOn = try reader.checksUsers()
+        let isAuthOn = try reader.isV2AuthEnabled()
         guard name != V2User.root || !isAuthOn else {
             throw .account(
                 V2AccountRefusal(403, "auth: Cannot delete root user while auth is enabled."))

@@ -47,7 +47,7 @@ package final class V2Tree {
     /// Returns the error response if v2 auth denies the command; nil if it is allowed.
     func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
         let response = try respondingV2 { () throws(V2Failure) in
-            let checks = if let checksUsers { checksUsers } else { try reader.checksUsers() }
+            let checks = if let checksUsers { checksUsers } else { try reader.isV2AuthEnabled() }
             checksUsers = checks
             if checks { try reader.check(V2AccessRequirement(of: command), command.login) }
             return .empty
@@ -130,7 +130,7 @@ package final class V2Tree {
     }
 
     /// Records the change's event for watches and returns it as the response.
-    func conclude(
+    func recordEvent(
         _ change: V2Change, _ operation: V2Command.Operation, _ node: TreeNode, path: [UInt8],
         former: TreeNode?, isRemoval: Bool = false
     ) throws(V2Failure) -> V2Response {
@@ -191,7 +191,7 @@ package final class V2Tree {
         if let former, former.isDirectory { throw try reader.refusal(.notAFile, change.path.text) }
         let value = change.isRefresh ? former?.value ?? [] : change.value
         let node = try insertNode(change.path, value, change, former: former)
-        return try conclude(change, .set, node, path: change.path.text, former: former)
+        return try recordEvent(change, .set, node, path: change.path.text, former: former)
     }
 
     private func create(_ change: V2Change, inOrder: Bool) throws(V2Failure) -> V2Response {
@@ -208,7 +208,7 @@ package final class V2Tree {
             throw try reader.refusal(.keyExists, path.text)
         } catch .refused(let error) where error.code == .keyNotFound {
             let node = try insertNode(path, change.value, change)
-            return try conclude(change, .create, node, path: path.text, former: nil)
+            return try recordEvent(change, .create, node, path: path.text, former: nil)
         }
     }
 
@@ -278,7 +278,7 @@ package final class V2Tree {
         node.modifiedIndex = try index() + 1
         node.expires = change.expires
         try storingV2 { () throws(StorageError) in try tables.set(node) }
-        return try conclude(change, operation, node, path: change.path.text, former: former)
+        return try recordEvent(change, operation, node, path: change.path.text, former: former)
     }
 
     /// Returns the key at the change's path; throws `compareFailed` unless it meets the conditions.
@@ -311,7 +311,7 @@ package final class V2Tree {
             {
                 throw try reader.refusal(.directoryNotEmpty, change.path.text)
             }
-            try refuseTooMany(below: former.directory)
+            try refuseTooManyRemovals(below: former.directory)
         }
         return try remove(former, change, .delete)
     }
@@ -321,7 +321,7 @@ package final class V2Tree {
     }
 
     /// Rejects a delete that would remove more nodes than fit in one log entry.
-    private func refuseTooMany(below directory: Int64) throws(V2Failure) {
+    private func refuseTooManyRemovals(below directory: Int64) throws(V2Failure) {
         var left = [directory]
         var count = 0
         while let next = left.popLast() {
@@ -349,7 +349,7 @@ package final class V2Tree {
             if former.isDirectory { _ = try empty(former.directory, budget: &budget) }
             try tables.remove(former)
         }
-        return try conclude(
+        return try recordEvent(
             change, operation, node, path: change.path.text, former: former, isRemoval: true)
     }
 

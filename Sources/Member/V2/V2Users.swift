@@ -32,7 +32,7 @@ package enum V2AccessRequirement: Hashable, Sendable {
 
 extension V2Reader {
     /// Whether v2 auth is enabled.
-    package func checksUsers() throws(V2Failure) -> Bool {
+    package func isV2AuthEnabled() throws(V2Failure) -> Bool {
         // Runs on every request, so it reads a single row and builds no path.
         try storingV2 { () throws(StorageError) in
             guard try tables.exist() else { return false }
@@ -59,7 +59,7 @@ extension V2Reader {
     private func allows(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure)
         -> Bool
     {
-        guard try checksUsers() else { return true }
+        guard try isV2AuthEnabled() else { return true }
         guard let login else {
             guard case .keys(let path, let isWriting, _) = requirement,
                 let guest = try role(V2Role.guest)
@@ -140,7 +140,7 @@ extension V2Reader {
     package func response(about account: V2Account) throws(V2Failure) -> V2Response {
         var json: [UInt8]
         switch account {
-        case .authEnabled: json = Array("{\"enabled\":\(try checksUsers())}".utf8)
+        case .authEnabled: json = Array("{\"enabled\":\(try isV2AuthEnabled())}".utf8)
         case .roles:
             var roles: [V2Role] = [V2Role(name: V2User.root, .everything)]
             var byteCount = 0
@@ -148,7 +148,7 @@ extension V2Reader {
                 guard let role = try role(name) else { continue }
                 roles.append(role)
                 byteCount += role.json.count
-                try checkList(bytes: byteCount)
+                try checkListSize(bytes: byteCount)
             }
             roles.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
             json = Self.object("roles", roles.map(\.json))
@@ -157,18 +157,18 @@ extension V2Reader {
             json = role.json
         case .users:
             var users: [[UInt8]] = []
-            var roles = ShownRoles()
+            var roles = RoleJSONCache()
             var byteCount = 0
             for name in try names(in: .users) {
                 guard let user = try user(name) else { continue }
                 users.append(try shown(user, needsRoles: false, &roles))
                 byteCount += users[users.count - 1].count
-                try checkList(bytes: byteCount)
+                try checkListSize(bytes: byteCount)
             }
             json = users.isEmpty ? Array("{\"users\":null}".utf8) : Self.object("users", users)
         case .user(let name):
             guard let user = try user(name) else { throw .account(.noUser(name)) }
-            var roles = ShownRoles()
+            var roles = RoleJSONCache()
             json = try shown(user, needsRoles: true, &roles)
         }
         json.append(UInt8(ascii: "\n"))
@@ -177,7 +177,7 @@ extension V2Reader {
         return response
     }
 
-    fileprivate func checkList(bytes: Int) throws(V2Failure) {
+    fileprivate func checkListSize(bytes: Int) throws(V2Failure) {
         guard bytes > listBytesMax else { return }
         throw .account(
             V2AccountRefusal(500, "the list is too large: read users and roles one by one"))
@@ -185,7 +185,7 @@ extension V2Reader {
 
     /// Returns a user's JSON with its roles expanded; a missing role is an error only if `needsRoles` is set.
     private func shown(
-        _ user: V2User, needsRoles: Bool, _ shown: inout ShownRoles
+        _ user: V2User, needsRoles: Bool, _ shown: inout RoleJSONCache
     ) throws(V2Failure) -> [UInt8] {
         var roles: [[UInt8]] = []
         for name in user.roles ?? [] {
@@ -211,7 +211,7 @@ extension V2Reader {
 }
 
 /// Caches the JSON of each role while one response is built, because many users may share a role.
-private struct ShownRoles {
+private struct RoleJSONCache {
     /// Role JSON by name; empty if the role is missing or invalid.
     private var found: [[UInt8]: [UInt8]] = [:]
     private var byteCount = 0
@@ -222,7 +222,7 @@ private struct ShownRoles {
         let json = if let known = found[key] { known } else { try reader.role(name)?.json ?? [] }
         found[key] = json
         byteCount += json.count
-        try reader.checkList(bytes: byteCount)
+        try reader.checkListSize(bytes: byteCount)
         return json
     }
 }

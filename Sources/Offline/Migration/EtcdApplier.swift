@@ -33,7 +33,7 @@ struct EtcdApplier {
         if let ambiguity = ambiguity(about: body) { return .stopped(reason: ambiguity) }
         // Out of space, Martlet still accepts a transaction that only claims a compaction; etcd does not.
         if executor.isOutOfSpace, case .txn(let txn) = body, txn.hasTopLevelPut,
-            txn.onlyClaimsCompaction
+            txn.writesOnlyCompactionKey
         {
             return .refused
         }
@@ -131,7 +131,7 @@ struct EtcdApplier {
     private func checkKeys(
         ofLease id: Int64, _ authority: Principal
     ) throws(RequestFailure) {
-        try executor.eachKey(ofLease: id) { (bounds) throws(EtcdError) in
+        try executor.checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in
             try access(authority).write(bounds)
         }
     }

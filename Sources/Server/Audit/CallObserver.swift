@@ -42,7 +42,7 @@ final class CallObserver {
         if settings.audit != nil {
             // Resolve the user now, because the call itself may invalidate its token.
             if call.user == nil { call.user = userName(call) }
-            if method.respondsWithWriteRevision { call.work = .change(responseNote) }
+            if method.respondsWithWriteRevision { call.work = .auditedWrite(responseNote) }
         }
         guard method == .watch else {
             // Stream messages are not charged to a memory account, so skip keepalives inflated by unknown fields.

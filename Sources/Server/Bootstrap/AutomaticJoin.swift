@@ -114,7 +114,7 @@ final class AutomaticJoin: Sendable {
             if MonotonicClock.nanoseconds >= nextReport {
                 nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 // The wait may last until an operator acts, so keep the service manager from treating it as a hang.
-                ServiceManager.notify(.startingAnew)
+                ServiceManager.notify(.restarting)
                 logger.warning(
                     "waiting for a cluster to join",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])

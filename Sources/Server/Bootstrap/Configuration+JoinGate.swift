@@ -41,7 +41,7 @@ extension Configuration {
         return secret
     }
 
-    private func joinKey() throws(ConfigurationError) -> JoinGate.Key {
+    private func joinKey() throws(ConfigurationError) -> JoinGate.Method {
         guard allowsAutomaticJoin else { return .closed }
         guard joinTokenFile.isEmpty else { return .secret(try joinSecret()) }
         // An explicit CA file is required, because anyone can get a certificate from the system's CAs.

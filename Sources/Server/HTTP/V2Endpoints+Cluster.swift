@@ -176,7 +176,7 @@ extension V2Endpoints {
             "state":"\(leader == id ? "StateLeader" : "StateFollower")",\
             "startTime":"\(UTCTime(nanoseconds: statistics.started))",\
             "leaderInfo":{"leader":"\(leader?.idText ?? "")",\
-            "uptime":"\(Self.goText(nanoseconds: now - since))",\
+            "uptime":"\(Self.goDurationText(nanoseconds: now - since))",\
             "startTime":"\(UTCTime(nanoseconds: since))"},\
             "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied.rawValue),\
             "sendAppendRequestCnt":\(leader == id ? router.context.status.applied.rawValue : 0)}
@@ -202,7 +202,7 @@ extension V2Endpoints {
     }
 
     /// Formats a duration as Go does, such as 1h2m3.5s.
-    private static func goText(nanoseconds: Int64) -> String {
+    private static func goDurationText(nanoseconds: Int64) -> String {
         let seconds = max(0, nanoseconds) / 1_000_000_000
         let fraction = Double(max(0, nanoseconds) % 1_000_000_000) / 1e9
         let (hours, minutes) = (seconds / 3600, seconds / 60 % 60)

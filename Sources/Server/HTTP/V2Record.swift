@@ -23,13 +23,13 @@ extension AuditRecord {
         var json = JSONLine()
         switch keys {
         case .read(let path, _, let isRecursive, _):
-            json.key("key", path.shown)
+            json.key("key", path.displayKey)
             if isRecursive { json.flag("recursive", true) }
         case .watch(let interest, _, let index, _):
-            json.key("key", V2Path(.keys, interest.path).shown)
+            json.key("key", V2Path(.keys, interest.path).displayKey)
             if index > 0 { json.number("index", index) }
         case .change(let command):
-            json.key("key", V2Path(.keys, command.path.array).shown)
+            json.key("key", V2Path(.keys, command.path.array).displayKey)
             if !command.value.isEmpty { json.number("value_bytes", Int64(command.value.count)) }
             if let seconds = command.timeToLive { json.number("ttl", Int64(clamping: seconds)) }
             if command.isRecursive { json.flag("recursive", true) }
@@ -44,7 +44,7 @@ extension AuditRecord {
 
 extension V2Path {
     /// The path for the audit log, with the root shown as "/".
-    fileprivate var shown: Bytes { Bytes(names.isEmpty ? [UInt8(ascii: "/")] : text) }
+    fileprivate var displayKey: Bytes { Bytes(names.isEmpty ? [UInt8(ascii: "/")] : text) }
 }
 
 extension GRPCCode {

@@ -154,7 +154,7 @@ final class ClientPortOpener: @unchecked Sendable {
     private var ports: ClientPorts?
 
     /// Signals that the replica can serve requests.
-    func allow(_ reason: ClientGate.Reason) {
+    func allow(_ reason: ClientGate.Condition) {
         monitor.lock()
         defer { monitor.unlock() }
         gate.allow(reason)

@@ -77,7 +77,7 @@ final class MigrationSession: @unchecked Sendable {
             for row in others where pollers[row.id] == nil {
                 pollers[row.id] = SystemThread { [self] in poll(row) }
             }
-            let (duty, isOver) = try currentDuty()
+            let (duty, isOver) = try currentAction()
             if isOver { break }
             switch duty {
             case .build:
@@ -99,7 +99,7 @@ final class MigrationSession: @unchecked Sendable {
         return vote.state
     }
 
-    private func currentDuty() throws(CommandError) -> (MigrationVote.Action?, isOver: Bool) {
+    private func currentAction() throws(CommandError) -> (MigrationVote.Action?, isOver: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw .store(failure, directory: files.path) }

@@ -306,7 +306,7 @@ final class ServerNode {
                 guard let row = rows.first(where: { $0.id == member.id }) else { break }
                 peers.update(peers.directory.reachable)
                 let isLearner = peers.inbox.status.isLearner
-                for reason in ClientGate.reasons(in: row, of: member, isLearner: isLearner) {
+                for reason in ClientGate.conditions(in: row, of: member, isLearner: isLearner) {
                     portOpener.allow(reason)
                 }
             case .removed:

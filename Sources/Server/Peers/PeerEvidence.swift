@@ -52,7 +52,7 @@ final class PeerEvidence: Sendable {
         var refusal = BootstrapError.superseded(evidence, marker: marker)
         do throws(StorageError) {
             try directory.record(supersession)
-            if try directory.wasMigrated() { refusal = .diverged(evidence, marker: marker) }
+            if try directory.hasBegunMigration() { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
                 """

@@ -328,7 +328,7 @@ extension PeerNetwork: PeerHandler {
         examine(hello, showing: certificate)
     }
 
-    func peerRemoval(of hello: PeerHello) -> String? { directory.removal(of: hello) }
+    func peerRemoval(of hello: PeerHello) -> String? { directory.removalRefusal(of: hello) }
 
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
         let open = accepted.last { $0.member == hello.from && $0.channel == hello.channel }

@@ -67,7 +67,7 @@ package func runServer(
             // systemd treats an exit before READY=1 as a failure, and would restart a removed member forever.
             if reason.isRemoval { ServiceManager.notify(.ready) }
             let rejoins = reason.isRemoval && !settings.martletMembers.isEmpty
-            ServiceManager.notify(reason.isRestart || rejoins ? .startingAnew : .stopping)
+            ServiceManager.notify(reason.isRestart || rejoins ? .restarting : .stopping)
             node.stop(restarts: reason.isRestart)
             signals.clearExitReason()
             if rejoins || reason.isRestart { loops = NodeLoops(configuration.memoryBudget) }
@@ -81,7 +81,7 @@ package func runServer(
             case .signal, .node(.removed): end(0, audit, sink)
             case .node(.failed): end(1, audit, sink)
             // Check again, since a leader may have appeared while the node was stopping.
-            case .node(.leaderless) where node.status.hadNoLeader:
+            case .node(.leaderless) where node.status.hasNeverHadLeader:
                 try signals.stoppable(by: stopped) { () throws(NodeError) in
                     loops.openProbePortsEarly(settings, logger: logger)
                     try ForcedStart.force(in: directory, logger)

@@ -12,7 +12,7 @@ enum ServiceManager {
         /// Must be sent every `keepaliveNanoseconds`, unless that is nil.
         case alive = "WATCHDOG=1"
         /// Extends the watchdog timeout by ten minutes, because installing a large snapshot is slow.
-        case startingAnew = "EXTEND_TIMEOUT_USEC=600000000"
+        case restarting = "EXTEND_TIMEOUT_USEC=600000000"
     }
 
     /// Half of systemd's watchdog timeout; nil if the watchdog is off for this process (sd_watchdog_enabled(3)).

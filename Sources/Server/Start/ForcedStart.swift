@@ -69,8 +69,8 @@ final class ForcedStart: Sendable {
             while stopping.pause(
                 until: MonotonicClock.nanoseconds + UInt64(Self.pollMilliseconds) * 1_000_000)
             {
-                guard status.hadNoLeader else {
-                    if settle() { return }
+                guard status.hasNeverHadLeader else {
+                    if markFlagApplied() { return }
                     continue
                 }
                 // A hung event loop cannot hear from a leader, so this poll does not count.
@@ -137,7 +137,7 @@ final class ForcedStart: Sendable {
     }
 
     /// Marks the flag as applied; returns false if the mark cannot be persisted yet.
-    private func settle() -> Bool {
+    private func markFlagApplied() -> Bool {
         do throws(CommandError) {
             try ForcedCluster.markApplied(in: directory)
         } catch {

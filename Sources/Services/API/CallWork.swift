@@ -15,7 +15,7 @@ package enum CallWork {
     case observation(LeaderObservation)
     case hashing(HashingSlot)
     /// An audited write, whose response is stored for the audit log.
-    case change(AuditResponseSlot)
+    case auditedWrite(AuditResponseSlot)
 
     package var isNone: Bool {
         if case .none = self { true } else { false }

@@ -17,7 +17,7 @@ final class HashOperation {
     private let compaction: CompactionHash?
     private let cursor: ChangeCursor
     /// A cursor that checks whether any key existed at `revision`; nil once `hasLiveKeys` is known.
-    private var live: RangeCursor?
+    private var liveKeyCursor: RangeCursor?
     private var hasLiveKeys = false
     /// Where `isIncluded` paused its walk back through the current key's versions; nil if no walk is paused.
     private var searchPosition: PackedRevision?
@@ -38,7 +38,7 @@ final class HashOperation {
         self.compaction = compaction
         if compaction == nil {
             let all = KeyBounds(start: Bytes([0]), end: .unbounded)
-            live = try RangeCursor.make(
+            liveKeyCursor = try RangeCursor.make(
                 reader: reader, bounds: all, at: self.revision, values: .none)
         }
         cursor = try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
@@ -60,15 +60,15 @@ final class HashOperation {
 
     /// Hashes a bounded number of changes; true when all are done.
     func step() throws(StorageError) -> Bool {
-        let bound = reader.stepBound
-        if let live {
-            switch try live.move(until: bound) {
+        let bound = reader.stepBudget
+        if let liveKeyCursor {
+            switch try liveKeyCursor.move(until: bound) {
             case .key: hasLiveKeys = true
             case .paused: return false
             case .end: break
             }
-            live.close()
-            self.live = nil
+            liveKeyCursor.close()
+            self.liveKeyCursor = nil
         }
         // Resume in place. If `isIncluded` was paused, the loop below must not advance past the change it is deciding.
         try cursor.resume()
@@ -93,13 +93,13 @@ final class HashOperation {
 
     /// Suspends the statements between two steps; the next step must run in the same transaction.
     func suspend() {
-        live?.suspend()
+        liveKeyCursor?.suspend()
         cursor.suspend()
     }
 
     /// Frees the statements of a canceled operation.
     func close() {
-        live?.close()
+        liveKeyCursor?.close()
         cursor.close()
     }
 

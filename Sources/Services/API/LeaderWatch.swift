@@ -45,7 +45,9 @@ final class LeaderWatch {
     private func scheduleCheck() {
         context.environment.after(milliseconds: context.limits.electionTimeoutMilliseconds) {
             [self] in
-            for call in takeLeaderless() { replicaClient.end(call, EtcdError.noLeader.status) }
+            for call in takeCallsIfLeaderless() {
+                replicaClient.end(call, EtcdError.noLeader.status)
+            }
             isCheckScheduled = !calls.isEmpty
             // When the checks stop, reset `leaderlessSince`: nothing would clear it if a leader returned meanwhile.
             if isCheckScheduled { scheduleCheck() } else { leaderlessSince = nil }
@@ -53,7 +55,7 @@ final class LeaderWatch {
     }
 
     /// Removes and returns all calls if there has been no leader for too long; otherwise returns none.
-    private func takeLeaderless() -> [any ServiceCall] {
+    private func takeCallsIfLeaderless() -> [any ServiceCall] {
         calls.removeAll { !$0.isOpen }
         guard context.status.leader == nil else {
             leaderlessSince = nil

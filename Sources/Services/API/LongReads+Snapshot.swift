@@ -60,7 +60,7 @@ extension LongReads {
             context.note(.snapshotRefused, of: read.call)
             throw CallFailure(Self.tooManySnapshots)
         }
-        read.charge = MemoryCharge(bytes, to: context.memory.memory, isLongLived: true)
+        read.charge = MemoryCharge(bytes, to: context.memory.shared, isLongLived: true)
     }
 
     static let tooManySnapshots = RPCStatus(

@@ -377,7 +377,7 @@ package final class LongReads {
         if let charge = read.charge {
             charge.bytes = bytes
         } else {
-            read.charge = MemoryCharge(bytes, to: context.memory.memory)
+            read.charge = MemoryCharge(bytes, to: context.memory.shared)
         }
     }
 

@@ -48,7 +48,7 @@ package final class ReplicaClient {
     func complete(_ call: any ServiceCall, _ message: [UInt8]) {
         respondedBytes += message.count
         call.send(message)
-        if case .change(let note) = call.work, call.isOpen { note.store(message) }
+        if case .auditedWrite(let note) = call.work, call.isOpen { note.store(message) }
         call.finish(.ok)
     }
 

@@ -137,7 +137,7 @@ package final class RequestRouter {
         switch work {
         case .watch(let stream): stream.isHalfClosed = true
         case .keepAlive(let stream): stream.isHalfClosed = true
-        case .none, .read, .query, .queue, .observation, .hashing, .change: return
+        case .none, .read, .query, .queue, .observation, .hashing, .auditedWrite: return
         }
         finishIfDone(work)
     }
@@ -165,7 +165,7 @@ package final class RequestRouter {
         case .queue(let queue): queue.cancel()
         case .observation(let observation): observation.cancel()
         case .hashing(let slot): slot.abandon()
-        case .none, .change: break
+        case .none, .auditedWrite: break
         }
     }
 
@@ -177,7 +177,7 @@ package final class RequestRouter {
         case .read(let read): reads.schedule(read)
         case .query(let operation): queries.advance(operation)
         case .observation(let observation): observation.drained()
-        case .none, .keepAlive, .queue, .hashing, .change: break
+        case .none, .keepAlive, .queue, .hashing, .auditedWrite: break
         }
     }
 

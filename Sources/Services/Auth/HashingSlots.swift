@@ -19,7 +19,7 @@ final class HashingSlots: Sendable {
         // Looked up by host, never iterated. Hosts without slots have no entry.
         var byHost: [String: Int] = [:]
         /// Digests of the passwords that are being compared with a stored hash.
-        var compared: Set<[UInt8]> = []
+        var digestsInProgress: Set<[UInt8]> = []
         var count = 0
     }
 
@@ -30,15 +30,17 @@ final class HashingSlots: Sendable {
     /// - Parameter password: the `PasswordCache.digest` of a password to verify; nil for a password that is being set.
     func acquire(for host: String, comparing password: [UInt8]? = nil) -> Outcome {
         usage.withLock { usage -> Outcome in
-            if let password, usage.compared.contains(password) { return .alreadyInProgress }
+            if let password, usage.digestsInProgress.contains(password) {
+                return .alreadyInProgress
+            }
             let count = usage.byHost[host, default: 0]
             // A host may exceed its share while slots are plentiful: many users can be behind one proxy.
             guard usage.count < AuthLimits.hashesWaitingMax,
-                count < AuthLimits.hashesPerHostMax || usage.count < AuthLimits.hashesFreeMax
+                count < AuthLimits.hashesPerHostMax || usage.count < AuthLimits.hostLimitThreshold
             else { return .full }
             usage.byHost[host] = count + 1
             usage.count += 1
-            if let password { usage.compared.insert(password) }
+            if let password { usage.digestsInProgress.insert(password) }
             return .slot(HashingSlot(of: host, comparing: password, in: self))
         }
     }
@@ -49,7 +51,7 @@ final class HashingSlots: Sendable {
             precondition(count > 0, "\(host) has no place")
             usage.byHost[host] = count == 1 ? nil : count - 1
             usage.count -= 1
-            if let password { usage.compared.remove(password) }
+            if let password { usage.digestsInProgress.remove(password) }
         }
     }
 }

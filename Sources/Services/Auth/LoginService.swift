@@ -63,7 +63,7 @@ final class LoginService {
     ) throws(CallFailure) {
         let digest = auth.settings.passwords.digest(name: name, hash: hash, password: password)
         if !hash.isEmpty,
-            auth.settings.passwords.containsAndRenews(digest, now: context.environment.now)
+            auth.settings.passwords.renewIfPresent(digest, now: context.environment.now)
         {
             return try next()
         }
@@ -92,7 +92,7 @@ final class LoginService {
         let (cache, now) = (auth.settings.passwords, context.environment.now)
         let callers = check.logins.map { $0.call }.filter { $0.isOpen }
         // Another loop may have verified the password in the meantime.
-        guard !callers.isEmpty, !cache.containsAndRenews(check.digest, now: now) else {
+        guard !callers.isEmpty, !cache.renewIfPresent(check.digest, now: now) else {
             return finish(check, nil)
         }
         switch auth.settings.hashing.acquire(for: check.host, comparing: check.digest) {

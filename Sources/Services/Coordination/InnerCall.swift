@@ -70,7 +70,7 @@ final class InnerWatch: ServiceCall {
         onMessage: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.outer = outer
-        (environment, memory) = (context.environment, context.memory.memory)
+        (environment, memory) = (context.environment, context.memory.shared)
         self.onMessage = onMessage
     }
 

@@ -22,29 +22,29 @@ extension LoopContext {
         if let charge = call.charge {
             charge.bytes += bytes
         } else {
-            call.charge = MemoryCharge(bytes, to: memory.memory, isLongLived: isLongLived)
+            call.charge = MemoryCharge(bytes, to: memory.shared, isLongLived: isLongLived)
         }
     }
 
     /// Charges an already admitted HTTP request for as long as the result is retained; nil for a tiny request.
     package func charge(request bytes: Int) -> MemoryCharge? {
-        bytes > ClientMemory.tinyBytesMax ? MemoryCharge(bytes, to: memory.memory) : nil
+        bytes > ClientMemory.tinyBytesMax ? MemoryCharge(bytes, to: memory.shared) : nil
     }
 
     /// Charges a long-lived HTTP request, such as a watch, or throws if it does not fit; nil for a tiny request.
     package func charge(longLived bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
         guard bytes > ClientMemory.tinyBytesMax else { return nil }
         guard memory.admits(longLived: bytes, isLightlyLoaded: false) else {
-            memory.memory.record(.watchRefused, client: client)
+            memory.shared.record(.watchRefused, client: client)
             throw CallFailure(.tooManyRequests)
         }
-        return MemoryCharge(bytes, to: memory.memory, isLongLived: true)
+        return MemoryCharge(bytes, to: memory.shared, isLongLived: true)
     }
 
     /// Whether metrics or a status report fit in memory; they have priority over reads, to help diagnose a shortage.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
-        memory.memory.record(.requestRefused, client: client)
+        memory.shared.record(.requestRefused, client: client)
         return false
     }
 
@@ -55,7 +55,7 @@ extension LoopContext {
     }
 
     func note(_ shortage: MemoryShortage, of call: any ServiceCall) {
-        memory.memory.record(shortage, client: call.address)
+        memory.shared.record(shortage, client: call.address)
     }
 }
 

@@ -33,7 +33,7 @@ final class MemoryQueue {
         _ call: any ServiceCall, until fits: @escaping () -> Bool,
         resume: @escaping (_ hasMemory: Bool) -> Void
     ) {
-        memory.memory.record(.responseQueued, client: call.address)
+        memory.shared.record(.responseQueued, client: call.address)
         let deadline = environment.now.advanced(milliseconds: timeoutMilliseconds)
         waiters.append(Waiter(call: call, fits: fits, deadline: deadline, resume: resume))
         schedule()

@@ -46,7 +46,7 @@ final class QueryService {
     private func begin(_ call: any ServiceCall, _ sql: String) throws(CallFailure) {
         let sqliteBytes = context.queries.memoryBytesMax
         // Estimate: 2 MiB for the worker process, SQLite's limit, and one row on each side of the worker's socket.
-        let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.memory.capacity / 3)
+        let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.shared.capacity / 3)
         guard context.memory.admitsLarge(bytes),
             context.queries.isIdle
                 || context.memory.admits(longLived: bytes, isLightlyLoaded: false)
@@ -66,7 +66,7 @@ final class QueryService {
         let view = try context.reading { _, view in view }
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
-            call, query, charge: MemoryCharge(bytes, to: context.memory.memory, isLongLived: true))
+            call, query, charge: MemoryCharge(bytes, to: context.memory.shared, isLongLived: true))
         call.work = .query(operation)
         context.environment.after(milliseconds: Self.queryMilliseconds) { [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }

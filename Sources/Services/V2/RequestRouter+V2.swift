@@ -14,7 +14,7 @@ package struct V2Client {
     /// The authenticated v2 user; nil if there is none.
     let login: V2Login?
     /// The client's cluster discovery token, if any, which gives access to that token's directory.
-    private(set) var token: V2Token?
+    private(set) var discoveryToken: V2Token?
 
     package init(
         credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
@@ -27,7 +27,7 @@ package struct V2Client {
     /// A client whose only credential is a discovery token.
     package init(discoveryToken token: V2Token, load: ConnectionLoad?) {
         self.init(credentials: Credentials(), load: load)
-        self.token = token
+        self.discoveryToken = token
     }
 }
 
@@ -95,7 +95,7 @@ extension RequestRouter {
         var command = command
         command.time = context.environment.wallClockNanoseconds
         command.login = client.login
-        command.hasDiscoveryToken = client.token != nil
+        command.hasDiscoveryToken = client.discoveryToken != nil
         guard !context.status.hasMemberWithoutV2 else {
             throw CallFailure(Self.unsupportedByMember)
         }
@@ -143,7 +143,7 @@ extension RequestRouter {
                 at: path, isRecursive: isRecursive, now: context.environment.wallClockNanoseconds)
         } catch {
             if case .refused(let refusal) = error, refusal.code == .raftInternal {
-                context.memory.memory.record(.tooLarge, client: client.remoteAddress ?? "")
+                context.memory.shared.record(.tooLarge, client: client.remoteAddress ?? "")
             }
             throw error
         }
@@ -152,7 +152,7 @@ extension RequestRouter {
     /// Refuses a read if there is no memory for its response.
     func admitV2(responseBytes: Int, for client: V2Client) throws(CallFailure) {
         guard !context.memory.admits(response: responseBytes) else { return }
-        context.memory.memory.record(.requestRefused, client: client.remoteAddress ?? "")
+        context.memory.shared.record(.requestRefused, client: client.remoteAddress ?? "")
         throw CallFailure(.tooManyRequests)
     }
 
@@ -166,7 +166,7 @@ extension RequestRouter {
         do throws(StorageError) {
             return try context.store.readSingleStatement { (keys, view) throws(StorageError) in
                 // The closure detects a change of v3 auth since the check above; the result is then nil.
-                try V2Reader(keys.tree).plainResponse(at: path) { auth.isCurrent(view()) }
+                try V2Reader(keys.tree).fastPathResponse(at: path) { auth.isCurrent(view()) }
             }
         } catch {
             context.store.report(error)
@@ -237,7 +237,7 @@ extension RequestRouter {
         _ need: V2AccessRequirement, by client: V2Client,
         _ body: (V2Reader) throws(V2Failure) -> V2Response
     ) throws(CallFailure) -> V2Response {
-        if let token = client.token, token.grants(need) { return try readingV2(body) }
+        if let token = client.discoveryToken, token.grants(need) { return try readingV2(body) }
         let isAdministrator = try admitV2(client)
         let (response, view) = try readingV2WithView { (reader) throws(V2Failure) in
             if !isAdministrator { try reader.check(need, client.login) }

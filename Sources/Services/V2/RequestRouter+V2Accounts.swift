@@ -14,7 +14,7 @@ extension RequestRouter {
         return try context.reading { (keys, _) throws(StorageError) in
             let reader = V2Reader(keys.tree)
             do throws(V2Failure) {
-                guard try reader.checksUsers() else { return nil }
+                guard try reader.isV2AuthEnabled() else { return nil }
                 return V2Login(name: name, hash: try reader.passwordHash(of: name) ?? [])
             } catch .store(let failure) {
                 throw failure

@@ -16,7 +16,7 @@ package final class V2Ticker {
     private var term: Term = .zero
     private var nextExpiry: Int64?
     /// The last persisted value of the leader's expiry clock, and when this member first saw that value.
-    private var written: (time: Int64, seen: Tick)?
+    private var persistedTime: (time: Int64, seen: Tick)?
 
     private static let intervalMilliseconds: UInt64 = 500
     /// Followers send the command too, after this extra delay, because the leader may not serve API v2 itself.
@@ -44,15 +44,15 @@ package final class V2Ticker {
             lastReadIndex = applied
             read(now)
         }
-        guard let nextExpiry, let written, context.status.leader != nil else { return }
+        guard let nextExpiry, let persistedTime, context.status.leader != nil else { return }
         // A new leader's expiry clock starts only with its first v2 command, so the leader sends one at once.
         let isNewTerm = context.status.term != term
-        let time = written.time + Int64(now.since(written.seen)) * 1_000_000
+        let time = persistedTime.time + Int64(now.since(persistedTime.seen)) * 1_000_000
         let isLeading = context.status.leader == context.identity.member
         // Send nothing to a leader that may run a release without API v2, because it could not execute the command.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
         let due =
-            min(nextExpiry, written.time + V2Limits.timeLagMax)
+            min(nextExpiry, persistedTime.time + V2Limits.timeLagMax)
             + (isLeading ? 0 : Self.followerDelayNanoseconds)
         guard time >= due || isNewTerm && isLeading else { return }
         term = context.status.term
@@ -68,8 +68,8 @@ package final class V2Ticker {
                 try V2Reader(keys.tree).firstExpiry()
             }
             nextExpiry = found?.end
-            guard let found else { return written = nil }
-            if written?.time != found.written { written = (found.written, now) }
+            guard let found else { return persistedTime = nil }
+            if persistedTime?.time != found.written { persistedTime = (found.written, now) }
         } catch {
             context.store.report(error)
         }

@@ -41,7 +41,7 @@ package final class V2Watches {
     /// The index of the next event to deliver.
     private var next: Int64 = 0
     /// Whether every watch was created, and thus authorized, while v3 auth was enabled.
-    private var areAuthorized = false
+    private var wereAllCreatedWithAuth = false
     private let admissions: WatchAdmissions
     /// The watches that a lagging member may have authorized wrongly, oldest first; rechecked before they get events.
     private var unconfirmed: [Admission] = []
@@ -108,11 +108,11 @@ package final class V2Watches {
             end()
             return nil
         }
-        if watches.isEmpty { (next, areAuthorized) = (response.index + 1, true) }
-        areAuthorized = areAuthorized && router.auth.state.isEnabled
+        if watches.isEmpty { (next, wereAllCreatedWithAuth) = (response.index + 1, true) }
+        wereAllCreatedWithAuth = wereAllCreatedWithAuth && router.auth.state.isEnabled
         watches[interest.path, default: []].append(watch)
         // A discovery token does not depend on users or roles, so it needs no second check.
-        guard client.token == nil else { return nil }
+        guard client.discoveryToken == nil else { return nil }
         let number = admissions.admit()
         if !admissions.isConfirmed(number) {
             unconfirmed.append(Admission(number: number, watch: watch, need: need, client: client))
@@ -162,7 +162,7 @@ package final class V2Watches {
                     try router.auth.isEnabled(reading: view)
                 }
                 // End all watches if v3 auth was enabled after one began; clients must retry with credentials.
-                guard areAuthorized || isEnabled == .success(false) else { return false }
+                guard wereAllCreatedWithAuth || isEnabled == .success(false) else { return false }
                 endUnauthorized()
                 return try deliverEvents(of: V2Reader(keys.tree))
             }
@@ -196,7 +196,7 @@ package final class V2Watches {
                 // If the event does not fit in memory, close the watch; its client retries from the same index.
                 let memory = router.context.memory
                 let fits = memory.admits(response: event.body.count)
-                if !fits { memory.memory.record(.watchRefused, client: watch.clientAddress) }
+                if !fits { memory.shared.record(.watchRefused, client: watch.clientAddress) }
                 let isDelivered = fits && watch.send(event.body)
                 guard !watch.isStream || !isDelivered else { continue }
                 remove(watch)

@@ -17,7 +17,7 @@ final class CatchUpStep {
     /// No watch's `nextRevision` is below the step's first revision.
     var watchers: [Watcher]
     /// Whether the step starts at the longest-waiting watch rather than the one furthest behind; set by `WatchHub`.
-    var isOutOfTurn = false
+    var isInQueueOrder = false
     /// Where reading starts, or resumes after a pause.
     private(set) var position: PackedRevision
     /// Whether the step paused within a revision, which it must finish before any event is sent.
@@ -73,7 +73,7 @@ final class CatchUpStep {
     func read(_ reader: KeyReader) throws(StorageError) {
         let wasPaused = isPaused
         isPaused = false
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         let changesBefore = changesRead
         let cursor = try ChangeCursor(reader: reader, from: position)
         defer {

@@ -61,7 +61,7 @@ final class RevisionTransfer {
     /// Passes the watch's next events to `take`, until `take` wants no more or this call's work limit is reached.
     private func read(_ reader: KeyReader, _ take: (EncodedEvent) -> Demand) throws(StorageError) {
         guard let start = position else { return }
-        let bound = reader.stepBound
+        let bound = reader.stepBudget
         let cursor = try ChangeCursor(reader: reader, from: start)
         defer { cursor.close() }
         var (count, demand) = (0, Demand.more)

@@ -15,17 +15,17 @@ internal import Storage
 
 extension WatchHub {
     /// Runs one catch-up step, and reschedules itself while any watch can make progress.
-    func pump() {
+    func advanceCatchUp() {
         guard let delivered else { return }
-        enterLive(after: delivered)
+        promoteCaughtUp(after: delivered)
         isWaitingForMemory = false
         beginTransfers()
         let hasMoved = if let undeliveredStep { distribute(undeliveredStep) } else { false }
         if !hasMoved { continueReading(through: delivered) }
-        enterLive(after: delivered)
+        promoteCaughtUp(after: delivered)
         reportSlowWatchers()
         respondToProgressRequests()
-        if pausedStep != nil || behind.contains(where: \.canCatchUp) { schedulePump() }
+        if pausedStep != nil || behind.contains(where: \.canCatchUp) { scheduleCatchUp() }
     }
 
     private func continueReading(through delivered: Int64) {
@@ -37,13 +37,13 @@ extension WatchHub {
                 watchesPerStep))
         guard let first = ready.first else { return }
         let lowest = ready.reduce(first.nextRevision) { min($0, $1.nextRevision) }
-        let start = outOfTurnBudget > 0 ? first.nextRevision : lowest
+        let start = queueOrderBudget > 0 ? first.nextRevision : lowest
         let step = CatchUpStep(
             ready.filter { $0.nextRevision >= start }, from: start, through: delivered,
             matchesMax: limits.catchUpMatchesMax, bytesMax: limits.stepBytesMax,
-            memory: memory.memory
+            memory: memory.shared
         )
-        step.isOutOfTurn = start != lowest
+        step.isInQueueOrder = start != lowest
         read(step)
         // More watches in a step share more reading, but reach its byte limit sooner, so that each advances less.
         let wanted = step.isFullOfBytes ? ready.count / 2 : ready.count * 2
@@ -57,16 +57,16 @@ extension WatchHub {
         catchUp(step)
         let count = step.changesRead - before
         changesRead += count
-        if step.isOutOfTurn {
-            outOfTurnBudget -= count
+        if step.isInQueueOrder {
+            queueOrderBudget -= count
         } else {
-            let earned = count / WatchLimits.catchUpReadsPerOutOfTurnRead
-            outOfTurnBudget = min(outOfTurnBudget + earned, WatchLimits.catchUpChangesMax)
+            let earned = count / WatchLimits.catchUpReadsPerQueueOrderRead
+            queueOrderBudget = min(queueOrderBudget + earned, WatchLimits.catchUpChangesMax)
         }
     }
 
     /// Moves the watches that have caught up to live delivery, and removes canceled ones.
-    private func enterLive(after delivered: Int64) {
+    private func promoteCaughtUp(after delivered: Int64) {
         behind.removeAll { watcher in
             guard !watcher.isCanceled else { return true }
             guard watcher.nextRevision > delivered else { return false }
@@ -183,7 +183,7 @@ extension WatchHub {
         environment.after(milliseconds: WatchLimits.failedReadPauseMilliseconds) { [self] in
             isRetryScheduled = false
             for watcher in behind { watcher.isUnreadable = false }
-            schedulePump()
+            scheduleCatchUp()
         }
     }
 }

@@ -70,12 +70,12 @@ extension WatchHub {
         guard let delivered else { return }
         forEachLiveWatcher { watcher in
             guard watcher.wantsProgress else { return }
-            defer { watcher.wasSent = false }
+            defer { watcher.hasRecentEvents = false }
             var hasBegun = watcher.nextRevision <= delivered + 1
             #if SIMULATION
                 if ServerBug.futureWatchTold.isPlanted { hasBegun = true }
             #endif
-            guard !watcher.wasSent, hasBegun,
+            guard !watcher.hasRecentEvents, hasBegun,
                 !watcher.stream.isCongested
             else { return }
             #if SIMULATION

@@ -48,7 +48,7 @@ extension WatchHub {
                     continue
                 }
             #endif
-            isTurnFull = isTurnFull || hasSentEnough()
+            isTurnFull = isTurnFull || isTurnLimitReached()
             guard !isTurnFull, !watcher.stream.isCongested else {
                 fallBehind(watcher, from: batch.revision(at: first))
                 continue
@@ -80,7 +80,7 @@ extension WatchHub {
             if ServerBug.eventsNotAdmitted.isPlanted { isAdmitted = true }
         #endif
         if !isAdmitted, !watcher.isWaitingForMemory {
-            memory.memory.record(.responseQueued, client: watcher.stream.call.address)
+            memory.shared.record(.responseQueued, client: watcher.stream.call.address)
         }
         watcher.isWaitingForMemory = !isAdmitted
         return isAdmitted
@@ -88,7 +88,7 @@ extension WatchHub {
 
     /// Cancels a watch whose events of one revision do not fit into a message.
     func cancelTooLarge(_ watcher: Watcher) {
-        memory.memory.record(.tooLarge, client: watcher.stream.call.address)
+        memory.shared.record(.tooLarge, client: watcher.stream.call.address)
         // Put no revision in the header, or the client could assume that it has received this revision's events.
         var head = WatchResponseHead(header: header(0), watchID: watcher.id)
         head.cancelReason = EtcdError.responseTooLarge.rawValue
@@ -100,7 +100,7 @@ extension WatchHub {
         _ events: [EncodedEvent], at revision: Int64, to watcher: Watcher
     ) {
         guard !events.isEmpty, watcher.stream.call.isOpen else { return }
-        watcher.wasSent = true
+        watcher.hasRecentEvents = true
         status.counts.eventsSent.add(events.count)
         var head = WatchResponseHead(header: header(revision), watchID: watcher.id)
         var first = events.startIndex
@@ -135,7 +135,7 @@ extension WatchHub {
     }
 
     /// Whether this turn's send limit is reached, so that the remaining watches have to fall behind.
-    private func hasSentEnough() -> Bool {
+    private func isTurnLimitReached() -> Bool {
         guard turnBytes > limits.turnBytesMin else { return false }
         return turnBytes > limits.turnBytesMax || hasTooMuchUnread()
     }
@@ -160,7 +160,7 @@ private struct BatchEncoder {
     /// The work limit for reading this batch's previous values from the store; nil before the first read.
     private var bound: ReadBudget?
     /// Set when `bound` or `bytesLeft` is used up, or a read fails; no more previous values are read after that.
-    private var hasReadEnough = false
+    private var hasStoppedReading = false
     /// The remaining memory for events with previous values.
     private var bytesLeft: Int
 
@@ -181,7 +181,7 @@ private struct BatchEncoder {
         fields.removeAll(keepingCapacity: true)
         do throws(StorageError) {
             // Fail early: if reading stopped within this revision, the last event lacks its previous value.
-            if hasReadEnough, let last = eventIndexes.last,
+            if hasStoppedReading, let last = eventIndexes.last,
                 try event(Int(last), withPrevious: withPrevious) == nil
             {
                 return false
@@ -194,12 +194,12 @@ private struct BatchEncoder {
             return true
         } catch {
             // No need to report the error: the watch falls behind, and catching up will hit and report it again.
-            hasReadEnough = true
+            hasStoppedReading = true
             return false
         }
     }
 
-    /// The encoded event; nil if it needs a previous value and `hasReadEnough` is set.
+    /// The encoded event; nil if it needs a previous value and `hasStoppedReading` is set.
     private mutating func event(
         _ eventIndex: Int, withPrevious: Bool
     ) throws(StorageError) -> EncodedEvent? {
@@ -216,11 +216,11 @@ private struct BatchEncoder {
         if let encoded = wantsPrevious ? full[eventIndex] : plain[eventIndex] { return encoded }
         let encoded: EncodedEvent
         if wantsPrevious {
-            guard !hasReadEnough else { return nil }
+            guard !hasStoppedReading else { return nil }
             encoded = try encodeWithPrevious(event)
             full[eventIndex] = encoded
             bytesLeft -= encoded.field.count
-            if bytesLeft < 0 { hasReadEnough = true }
+            if bytesLeft < 0 { hasStoppedReading = true }
         } else {
             encoded = event.encoded(previous: nil)
             plain[eventIndex] = encoded
@@ -232,14 +232,14 @@ private struct BatchEncoder {
         _ event: ChangeEvent
     ) throws(StorageError) -> EncodedEvent {
         try store.read { (reader, _) throws(StorageError) -> EncodedEvent in
-            let end = bound ?? reader.stepBound
+            let end = bound ?? reader.stepBudget
             bound = end
             let encoded = try reader.withChange(
                 event.previous, before: event.record.revision.main
             ) { key, record, value in
                 event.encoded(previous: record.isLive ? KeyValueView(key, record, value) : nil)
             }
-            hasReadEnough = reader.isPast(end)
+            hasStoppedReading = reader.isPast(end)
             return encoded ?? event.encoded(previous: nil)
         }
     }

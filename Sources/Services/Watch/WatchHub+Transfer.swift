@@ -65,7 +65,7 @@ extension WatchHub {
             return interrupt(transfer)
         }
         if transfer.hasBegun, transfer.unsentBytes == 0 {
-            (watcher.nextRevision, watcher.wasSent) = (transfer.revision + 1, true)
+            (watcher.nextRevision, watcher.hasRecentEvents) = (transfer.revision + 1, true)
             finish(transfer)
         } else if !watcher.wantsFragments, transfer.unsentBytes > limits.revisionBytesMax {
             finish(transfer)
@@ -130,6 +130,6 @@ extension WatchHub {
             stream.call.resumeReceiving()
         }
         for head in exchange(&stream.deferred, with: []) { send(head, to: stream) }
-        schedulePump()
+        scheduleCatchUp()
     }
 }

@@ -44,7 +44,7 @@ package final class WatchHub {
     /// How many changes catch-up may still read in queue order.
     ///
     /// Catch-up normally starts at the lowest revision that any watch needs, which alone could starve the others.
-    var outOfTurnBudget = 0
+    var queueOrderBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
     /// Whether a retry is scheduled for watches whose events could not be read.
@@ -64,7 +64,7 @@ package final class WatchHub {
     private var isSubscribed = false
     /// Distinguishes the newest subscribe or unsubscribe request from earlier ones.
     private var subscriptionGeneration: UInt32 = 0
-    private var isPumpScheduled = false
+    private var isCatchUpScheduled = false
     private var isSweepScheduled = false
     var isProgressScheduled = false
     var progressWatchers = 0
@@ -102,7 +102,7 @@ package final class WatchHub {
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
         admission: UInt64 = 0
     ) throws(StorageError) {
-        stream.isAbandoned = false
+        stream.hasLostLastWatch = false
         let state = try store.state()
         if let refusal { return refuse(stream, WatchCancelReason.refused(refusal), state) }
         guard !request.isRangeEmpty else {
@@ -116,7 +116,7 @@ package final class WatchHub {
                 longLived: Watcher.charge(for: request),
                 isLightlyLoaded: stream.watchers.count < WatchLimits.lightLoadWatchesMax)
         else {
-            memory.memory.record(.watchRefused, client: stream.call.address)
+            memory.shared.record(.watchRefused, client: stream.call.address)
             return refuse(stream, EtcdError.tooManyRequests.rawValue, state)
         }
         guard let id = stream.takeID(requested: request.watchID) else {
@@ -151,7 +151,7 @@ package final class WatchHub {
             makeLive(watcher)
         } else {
             behind.append(watcher)
-            schedulePump()
+            scheduleCatchUp()
         }
     }
 
@@ -185,7 +185,7 @@ package final class WatchHub {
         stream.drained()
         if let transfer = stream.transfer { schedule(transfer) }
         guard stream.watchers.contains(where: { !$0.isLive }) else { return }
-        schedulePump()
+        scheduleCatchUp()
     }
 
     // MARK: messages from the replica
@@ -195,7 +195,7 @@ package final class WatchHub {
         // A second confirmation means that the loop resubscribed, and missed the events in between.
         if delivered != nil { return skipped(through: revision) }
         delivered = revision
-        schedulePump()
+        scheduleCatchUp()
     }
 
     /// Sends a batch of events to the live watches.
@@ -282,7 +282,7 @@ package final class WatchHub {
         watcher.isLive = false
         watcher.nextRevision = revision
         behind.append(watcher)
-        schedulePump()
+        scheduleCatchUp()
     }
 
     func end(_ watcher: Watcher, _ head: WatchResponseHead) {
@@ -298,8 +298,8 @@ package final class WatchHub {
         for watcher in watchers {
             let stream = watcher.stream
             stream.remove(watcher)
-            stream.isAbandoned = stream.watchers.isEmpty
-            if stream.isAbandoned { forget(stream) }
+            stream.hasLostLastWatch = stream.watchers.isEmpty
+            if stream.hasLostLastWatch { forget(stream) }
             var response = head(watcher)
             response.canceled = true
             send(response, to: stream)
@@ -403,13 +403,13 @@ package final class WatchHub {
         reportedSlowWatchers = behind.count
     }
 
-    func schedulePump() {
+    func scheduleCatchUp() {
         reportSlowWatchers()
-        guard !isPumpScheduled, delivered != nil, !behind.isEmpty else { return }
-        isPumpScheduled = true
+        guard !isCatchUpScheduled, delivered != nil, !behind.isEmpty else { return }
+        isCatchUpScheduled = true
         let next: () -> Void = { [self] in
-            isPumpScheduled = false
-            pump()
+            isCatchUpScheduled = false
+            advanceCatchUp()
         }
         // Continuing a paused step sends nothing, so it needs no throttling.
         let isOnlyReading = pausedStep != nil && undeliveredStep == nil

@@ -29,7 +29,7 @@ enum WatchLimits {
     /// The event bytes that a step may keep for slow clients; a larger step drops their events and reads them again.
     static let catchUpKeptBytesMax = 16 << 20
     /// How many changes are read for the watch furthest behind for each one read for the longest-waiting watch.
-    static let catchUpReadsPerOutOfTurnRead = 4
+    static let catchUpReadsPerQueueOrderRead = 4
     /// The delay before an event loop retries a subscription to events that the replica has refused.
     static let subscribeRetryMilliseconds: UInt64 = 20
     /// The delay before a watch whose events could not be read is retried.

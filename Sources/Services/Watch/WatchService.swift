@@ -14,7 +14,7 @@ final class WatchService {
     private let auth: LoopAuth
     private let admissions: WatchAdmissions
     /// The version of the permissions that the unconfirmed watches were last checked against.
-    private var reviewed: AuthMark?
+    private var reviewedAuthMark: AuthMark?
     let hub: WatchHub
 
     init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub)
@@ -87,8 +87,8 @@ final class WatchService {
     /// again with the client's current token and permissions.
     private func review() {
         let mark = context.status.authMark
-        guard reviewed != mark else { return }
-        reviewed = mark
+        guard reviewedAuthMark != mark else { return }
+        reviewedAuthMark = mark
         for stream in hub.streams {
             let watchers = stream.watchers.filter { !admissions.isConfirmed($0.admission) }
             guard !watchers.isEmpty else { continue }
@@ -115,7 +115,7 @@ final class WatchService {
     /// listens to the old one. Ending the old stream with `unavailable` would cause a second retry, and most other
     /// errors would stop the retries.
     func finishIfAbandoned(_ stream: WatchStream) {
-        guard stream.isHalfClosed, stream.isAbandoned, stream.transfer?.hasBegun != true,
+        guard stream.isHalfClosed, stream.hasLostLastWatch, stream.transfer?.hasBegun != true,
             stream.call.isOpen
         else { return }
         replicaClient.end(stream.call, EtcdError.watchCanceled.status)

@@ -24,7 +24,7 @@ final class Watcher {
     var isLive = false
     var isCanceled = false
     /// Whether events were sent since the last progress interval (W14).
-    var wasSent = false
+    var hasRecentEvents = false
     /// The watch's position among the watches of the same range; maintained by `WatchIndex`.
     var indexPosition = 0
     /// The indexes of this watch's events in the current batch of new events, or in the current `CatchUpStep`.
@@ -74,7 +74,7 @@ package final class WatchStream {
     private var nextID: Int64 = 0
     var isHalfClosed = false
     /// Whether the client or the server canceled the last watch, and no create request has followed; set by `WatchHub`.
-    var isAbandoned = false
+    var hasLostLastWatch = false
     /// The index in `WatchHub.streams` while the stream has watches.
     var hubPosition = 0
     /// The revision that the stream's watches must reach before its progress request gets a response.

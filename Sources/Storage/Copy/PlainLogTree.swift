@@ -66,7 +66,7 @@ final class PlainLogTree {
             hasEncodedValues = hasEncodedValues || sizes.storageClass(6) == .text
             let record = LogRecord(
                 sizes, keyCount: Int(sizes.integer(5)),
-                valueCount: sizes.isNull(6) ? nil : sizes.valueCount(6))
+                valueCount: sizes.isNull(6) ? nil : sizes.valueByteCount(6))
             let bytes = record.leafBytes
             if leafBytes + bytes > TablePage.leafBytesMax { endLeaf() }
             leafBytes += bytes

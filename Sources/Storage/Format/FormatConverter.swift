@@ -90,7 +90,7 @@ public final class FormatConverter {
                 break
             }
             count += 1
-            let size = scan.valueCount(2)
+            let size = scan.valueByteCount(2)
             guard size >= (isEncoding ? encoder.bytesMin : 1) else { continue }
             rows.append((scan.integer(0), scan.integer(1)))
             bytes += size

@@ -27,18 +27,18 @@ package final class PageReplay {
         /// The cached page's number; 0 if the slot is empty.
         var page: UInt32 = 0
         var isDirty = false
-        /// The page's hash as included in `sum`, the XOR of all page hashes; nil while a modified page is excluded.
+        /// The page's hash as included in `combinedHash`, the XOR of all page hashes; nil while a modified page is excluded.
         var hash: UInt64?
     }
 
     private let file: any DiskFile
     private let cache: UnsafeMutableRawPointer
     private var slots: [Slot]
-    /// The slots whose hash may be missing from `sum`, without duplicates.
+    /// The slots whose hash may be missing from `combinedHash`, without duplicates.
     private var touched: [Int] = []
     private var isTouched: [Bool]
     private var buffer = EntryBuffer()
-    private var sum: UInt64 = 0
+    private var combinedHash: UInt64 = 0
     package private(set) var pageCount: UInt32 = 0
 
     /// Truncates `file` to zero length.
@@ -61,7 +61,7 @@ package final class PageReplay {
             guard let start = bytes.baseAddress else { return }
             for position in stride(from: 0, to: bytes.count, by: PageLimits.pageBytes) {
                 pageCount += 1
-                sum ^= PageHash.hash(page: pageCount, start + position)
+                combinedHash ^= PageHash.hash(page: pageCount, start + position)
             }
         }
     }
@@ -90,7 +90,7 @@ package final class PageReplay {
             isTouched[slot] = false
         }
         touched.removeAll(keepingCapacity: true)
-        return sum
+        return combinedHash
     }
 
     /// Writes the cached pages to the file, without making it durable.
@@ -112,7 +112,7 @@ package final class PageReplay {
         try onDisk { () throws(DiskError) in try file.truncate(to: Self.offset(of: count + 1)) }
     }
 
-    /// Loads a page for modification, and removes its hash from `sum`.
+    /// Loads a page for modification, and removes its hash from `combinedHash`.
     private func open(_ page: UInt32, isNew: Bool = false) throws(StorageError)
         -> UnsafeMutableRawPointer
     {
@@ -130,7 +130,7 @@ package final class PageReplay {
                 as: UInt8.self, repeating: 0, count: destination.count - count)
             slots[slot] = Slot(page: page, hash: isNew ? nil : PageHash.hash(page: page, bytes))
         }
-        sum ^= slots[slot].hash.take() ?? 0
+        combinedHash ^= slots[slot].hash.take() ?? 0
         slots[slot].isDirty = true
         if !isTouched[slot] { touched.append(slot) }
         isTouched[slot] = true
@@ -140,7 +140,7 @@ package final class PageReplay {
     private func addHash(of slot: Int) {
         guard slots[slot].page != 0, slots[slot].hash == nil else { return }
         let hash = PageHash.hash(page: slots[slot].page, cache + slot * PageLimits.pageBytes)
-        sum ^= hash
+        combinedHash ^= hash
         slots[slot].hash = hash
     }
 

@@ -62,7 +62,7 @@ package struct RevisionClock {
     /// Whether the trusted clock has labeled a revision; if so, a jump makes those labels uncertain.
     private var hasLabeled = false
     /// Set during probation: the new offset, the monotonic time of the jump, and its record if it affects any label.
-    private var suspect: (offset: Int64, since: Int64, jump: ClockJump?)?
+    private var probation: (offset: Int64, since: Int64, jump: ClockJump?)?
     /// Whether the clock has passed probation, and so overrules any recorded times that are ahead of it.
     private var overridesLaterTimes = false
 
@@ -95,8 +95,8 @@ package struct RevisionClock {
         let found = contradiction(of: reading, newest: newest).map {
             ClockJump(revision: revision, from: $0, to: reading.second)
         }
-        if let moved = suspect, !reading.agrees(withOffset: moved.offset) {
-            suspect = nil
+        if let moved = probation, !reading.agrees(withOffset: moved.offset) {
+            probation = nil
             if var jump = moved.jump {
                 jump.isRetracted = found == nil
                 evaluation.jumps.append(jump)
@@ -104,17 +104,19 @@ package struct RevisionClock {
                 if jump.isRetracted { offset = reading.offset }
             }
         }
-        if suspect == nil, found != nil || offset.map(reading.agrees) == false {
-            (suspect, overridesLaterTimes) = ((reading.offset, reading.monotonic, found), false)
+        if probation == nil, found != nil || offset.map(reading.agrees) == false {
+            (probation, overridesLaterTimes) = ((reading.offset, reading.monotonic, found), false)
         }
-        if let (_, since, jump) = suspect {
+        if let (_, since, jump) = probation {
             // Report the jump with every batch, because an earlier batch may not have been committed.
             if let jump = jump ?? found {
                 evaluation.jumps.append(jump)
-                suspect?.jump = jump
+                probation?.jump = jump
             }
             guard reading.monotonic - since >= Self.probationMilliseconds else { return evaluation }
-            (suspect, offset, hasLabeled, overridesLaterTimes) = (nil, reading.offset, false, true)
+            (probation, offset, hasLabeled, overridesLaterTimes) = (
+                nil, reading.offset, false, true
+            )
         }
         offset = offset ?? reading.offset
         guard !reading.isDisputed, newest ?? 0 <= reading.second || overridesLaterTimes else {

@@ -32,5 +32,5 @@ public final class ChangeSizes {
     /// The length of the key.
     public var keyBytes: Int { Int(cursor.statement.integer(1)) }
     /// The length of the new value; 0 for a deletion.
-    public var valueBytes: Int { cursor.statement.valueCount(6) }
+    public var valueBytes: Int { cursor.statement.valueByteCount(6) }
 }

@@ -56,7 +56,7 @@ public struct CompactionHash: Equatable, Sendable {
     }
 
     /// Whether the change at `position` has not been processed yet.
-    func lacks(_ position: PackedRevision) -> Bool { position.rawValue >= next }
+    func isUnprocessed(_ position: PackedRevision) -> Bool { position.rawValue >= next }
 
     /// Processes the next change: if it is after `previousRevision`, calls `add` to append its bytes to the checksum.
     mutating func include(_ position: PackedRevision, _ add: (inout RunningChecksum) -> Void) {

@@ -38,7 +38,7 @@ public final class Compactor {
     /// The number of removals between checks of how many pages a step has freed.
     private static let removalsPerCheck = 8
     /// The number of changes that can be scanned in the time of one removal.
-    private static let walkedPerRemoval = 4
+    private static let scannedPerRemoval = 4
     /// A window has this many times a step's `limit` of changes, which takes 4 MiB of memory at the default `limit`.
     private static let stepsPerWindow = 256
     /// The maximum number of changes in a window, whatever the `limit`; one step must sort them, in about 25 ms.
@@ -76,13 +76,13 @@ public final class Compactor {
         let start: Int64
         /// The first change that has not been scanned.
         var next: Int64
-        var walkedCount = 0
+        var scannedCount = 0
         /// Whether `removals` is complete; it is then sorted in descending order, for `popLast`.
-        var isWalked = false
+        var isScanned = false
         /// Whether the window reaches the compacted revision.
         var isLast = false
         /// The next window starts no later than this; `begin` lowers it if scanned changes must be scanned again.
-        var restart = Int64.max
+        var nextStartMax = Int64.max
         var removals: [Removal] = []
     }
 
@@ -131,7 +131,7 @@ public final class Compactor {
         // Keep the current window, and only note where to scan again after it. If each new compaction discarded the
         // window, frequent compactions could prevent any window from finishing.
         if let current = window, current.next > former {
-            window?.restart = min(current.restart, former)
+            window?.nextStartMax = min(current.nextStartMax, former)
         }
         window?.isLast = false
         // Record no hash if the previous compaction is unfinished, because it has deleted rows that the new hash would
@@ -166,16 +166,16 @@ public final class Compactor {
             ?? Window(start: start, next: start)
         let loadsEnd = connection.pageLoads + pageLoadsMax
         defer { wasCutShort = !mayContinue(until: loadsEnd) }
-        if !current.isWalked {
+        if !current.isScanned {
             try advance(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
         }
-        if current.isWalked { try remove(&current.removals, limit: limit, loadsEnd: loadsEnd) }
-        guard current.isWalked, current.removals.isEmpty else {
+        if current.isScanned { try remove(&current.removals, limit: limit, loadsEnd: loadsEnd) }
+        guard current.isScanned, current.removals.isEmpty else {
             window = current
             return true
         }
-        guard current.isLast, current.restart == .max else {
-            try meta.set(.compactionCursor, to: min(current.next, current.restart))
+        guard current.isLast, current.nextStartMax == .max else {
+            try meta.set(.compactionCursor, to: min(current.next, current.nextStartMax))
             return true
         }
         try meta.remove(.compactionCursor)
@@ -194,7 +194,7 @@ public final class Compactor {
         if hasher == nil, hash.take() != nil { try meta.remove(.compactionHash) }
         let hashedEnd = (hash?.checksum.byteCount ?? 0) + Self.hashedBytesPerStepMax
         let windowEnd = min(limit * Self.stepsPerWindow, Self.changesPerWindowMax)
-        let stepEnd = min(window.walkedCount + limit * Self.walkedPerRemoval, windowEnd)
+        let stepEnd = min(window.scannedCount + limit * Self.scannedPerRemoval, windowEnd)
         let walk = hash == nil ? walk : hashingWalk
         defer { walk.reset() }
         walk.bind(1, window.next)
@@ -204,15 +204,15 @@ public final class Compactor {
             if window.isLast { break }
             try add(walk, to: &hash)
             list(walk, in: &window, compacted: compacted)
-        } while window.walkedCount < stepEnd && mayContinue(until: loadsEnd)
+        } while window.scannedCount < stepEnd && mayContinue(until: loadsEnd)
             && hash?.checksum.byteCount ?? 0 < hashedEnd
         if window.isLast { hash?.finish() }
         if let hash { try meta.set(hash) }
-        guard window.isLast || window.walkedCount >= windowEnd else { return }
+        guard window.isLast || window.scannedCount >= windowEnd else { return }
         // A tombstone whose key was later recreated is listed twice: as a tombstone (successor 0) and as a superseded
         // row. The first entry must be popped first, because it reads the key from the row before deleting it.
         window.removals.sort { ($0.revision, $0.successor) > ($1.revision, $1.successor) }
-        window.isWalked = true
+        window.isScanned = true
     }
 
     /// Lists the rows that the change in `row` makes obsolete.
@@ -231,13 +231,13 @@ public final class Compactor {
         }
         if isOldTombstone { window.removals.append(Removal(revision: revision, successor: 0)) }
         window.next = revision + 1
-        window.walkedCount += 1
+        window.scannedCount += 1
     }
 
     /// Hashes the current row of `hashingWalk`, unless an earlier scan of the same window already did.
     private func add(_ row: Statement, to hash: inout CompactionHash?) throws(StorageError) {
         let position = PackedRevision(rawValue: row.integer(0))
-        guard let hasher, hash?.lacks(position) == true else { return }
+        guard let hasher, hash?.isUnprocessed(position) == true else { return }
         let value = try decoder.value(row, 7)
         hash?.include(position) { checksum in
             hasher(&checksum, row.bytes(3), KeyRecord(at: position, row, from: 4), value)

@@ -35,7 +35,7 @@ public final class KeyReader {
     private let lastRevision: Statement
     // One statement for each combination of `Shape` and `RangeEnd` case, prepared on first use.
     private var scans: [Statement?] = Array(repeating: nil, count: 9)
-    private var eventScan: Statement?
+    private var changeScan: Statement?
     /// The cost of all reads so far, in SQLite VM steps of about 30 ns; a row takes about 15.
     ///
     /// A history search adds about 2 us for each change that it skips, because each is a separate lookup, often on an
@@ -46,7 +46,7 @@ public final class KeyReader {
     /// Added to `work` for each row that `countLive` fetches from SQLite.
     private static let countedRowWork = 8
     /// Bytes of decoded values, or of counted keys, that cost one unit of `work`.
-    private static let decodedBytesPerStep = 64
+    private static let bytesPerWorkUnit = 64
 
     /// Thrown if a resumed scan cannot find its last row; its transaction sees fixed data, so this means corruption.
     static let missingRowError = StorageError.corrupt(
@@ -95,7 +95,7 @@ public final class KeyReader {
     /// Adds the cost of a statement, which may still be active, to `work`.
     @inline(__always)
     func count(_ statement: Statement) {
-        work += statement.takeWork()
+        work += statement.takeStepCount()
     }
 
     /// The decoded value in a column of the current row; valid until the next call with the same `ofChangeCursor`.
@@ -105,7 +105,7 @@ public final class KeyReader {
     ) throws(StorageError) -> UnsafeRawBufferPointer {
         guard row.storageClass(column) == .text else { return row.bytes(column) }
         let value = try (ofChangeCursor ? changeDecoder : decoder).decode(row.bytes(column))
-        work += value.count / Self.decodedBytesPerStep
+        work += value.count / Self.bytesPerWorkUnit
         return value
     }
 
@@ -150,7 +150,7 @@ public final class KeyReader {
         guard try selectRecord.step() else { return nil }
         return body(
             selectRecord.bytes(0), KeyRecord(at: revision, selectRecord, from: 1),
-            selectRecord.valueCount(4))
+            selectRecord.valueByteCount(4))
     }
 
     /// Passes the key's last change before the revision `main` to `body`; nil if there is none or it is compacted.
@@ -179,7 +179,7 @@ public final class KeyReader {
         var rowCount = 0
         while mayContinue(), try selectLeaseKeys.step() {
             rowCount += 1
-            if rowCount % RangeCursor.rowsPerCount == 0 { count(selectLeaseKeys) }
+            if rowCount % RangeCursor.rowsPerWorkUpdate == 0 { count(selectLeaseKeys) }
             body(selectLeaseKeys.bytes(0), KeyRecord(selectLeaseKeys, from: 1))
         }
     }
@@ -231,7 +231,7 @@ public final class KeyReader {
         var (count, rows, keyBytes) = (0, 0, 0)
         defer {
             finish(statement)
-            work += rows * Self.countedRowWork + keyBytes / Self.decodedBytesPerStep
+            work += rows * Self.countedRowWork + keyBytes / Self.bytesPerWorkUnit
         }
         statement.bind(1, key)
         while try statement.step() {
@@ -299,12 +299,12 @@ public final class KeyReader {
     /// The statement that scans all changes from `revision` on, in order, ready to step.
     func changes(from revision: PackedRevision) throws(StorageError) -> Statement {
         let statement: Statement
-        if let eventScan {
-            statement = eventScan
+        if let changeScan {
+            statement = changeScan
         } else {
             statement = connection.statement(
                 "SELECT rev, key, prev, crev, ver, lease, val FROM log WHERE rev >= ? ORDER BY rev")
-            eventScan = statement
+            changeScan = statement
         }
         statement.bind(1, revision.rawValue)
         return statement

@@ -29,7 +29,7 @@ public final class RangeCursor {
     private(set) var isDone = false
     private var rowCount = 0
     /// A scan adds its cost to `KeyReader.work` every this many rows, so that budgets notice a long scan.
-    static let rowsPerCount = 1_024
+    static let rowsPerWorkUpdate = 1_024
     // When this budget runs out, `next` calls `mayContinue` and starts a new one.
     private var budget: ReadBudget
     /// The record of the key under the cursor.
@@ -104,8 +104,8 @@ public final class RangeCursor {
     public var valueCount: Int {
         switch values {
         case .none: 0
-        case .length: asOf == nil ? statement.valueCount(5) : oldValueCount
-        case .full: asOf == nil ? statement.valueCount(5) : oldValue.count
+        case .length: asOf == nil ? statement.valueByteCount(5) : oldValueCount
+        case .full: asOf == nil ? statement.valueByteCount(5) : oldValue.count
         }
     }
 
@@ -183,7 +183,7 @@ public final class RangeCursor {
             return false
         }
         rowCount += 1
-        if rowCount % Self.rowsPerCount == 0 { reader.count(statement) }
+        if rowCount % Self.rowsPerWorkUpdate == 0 { reader.count(statement) }
         return true
     }
 

@@ -19,7 +19,7 @@ public enum Schema {
     package static let versionBias: Int64 = 1 << 24
 
     /// Tables that a format 1 store from an older release may lack; a missing table is read as empty.
-    private static let laterStatements = [
+    private static let addedTableStatements = [
         "CREATE TABLE IF NOT EXISTS removed_member(id INTEGER PRIMARY KEY)",
         """
         CREATE TABLE IF NOT EXISTS auth_user(name BLOB PRIMARY KEY, hash BLOB NOT NULL, \
@@ -109,15 +109,15 @@ public enum Schema {
     /// They do not affect the other tables, so the format version is unchanged and older releases can still read the
     /// store.
     public static func upgrade(on connection: Connection) throws(StorageError) {
-        for statement in laterStatements { try connection.execute(statement) }
+        for statement in addedTableStatements { try connection.execute(statement) }
     }
 
     #if SIMULATION
-        /// Makes a newly opened write connection behave like Martlet's first release, which lacked `laterStatements`.
+        /// Makes a newly opened write connection behave like Martlet's first release, which lacked `addedTableStatements`.
         ///
         /// Those tables are created as TEMP tables, so statements that use them work, but they never reach the store.
         package static func actAsFirstRelease(on connection: Connection) throws(StorageError) {
-            for statement in laterStatements {
+            for statement in addedTableStatements {
                 try connection.execute(
                     statement.replacing("CREATE TABLE", with: "CREATE TEMP TABLE"))
             }

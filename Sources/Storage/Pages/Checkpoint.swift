@@ -91,7 +91,7 @@ public final class Checkpoint {
             switch phase {
             case .announced: preconditionFailure("a step before the intent was durable")
             case .pages(let next): try writePages(from: next, limit: limit)
-            case .side(let next): try writeSide(from: next, limit: limit)
+            case .side(let next): try writeChecksums(from: next, limit: limit)
             case .meta: try finish()
             case .done: break
             }
@@ -109,7 +109,7 @@ public final class Checkpoint {
     }
 
     private func writePages(from next: Int, limit: Int) throws(StorageError) {
-        if next == 0 { try store.keepCutPages(target: target, from: from) }
+        if next == 0 { try store.keepTruncatedPages(target: target, from: from) }
         let end = min(pages.count, next + limit)
         var position = next
         while position < end {
@@ -152,7 +152,7 @@ public final class Checkpoint {
         return position + count
     }
 
-    private func writeSide(from next: Int, limit: Int) throws(StorageError) {
+    private func writeChecksums(from next: Int, limit: Int) throws(StorageError) {
         let end = min(pages.count, next + limit)
         var position = next
         while position < end {
@@ -181,7 +181,7 @@ public final class Checkpoint {
         // Use the file's real size: an interrupted checkpoint may have appended pages, which recovery leaves there.
         let bytes = UInt64(target.pageCount) << PageLimits.pageShift
         try onDisk { () throws(DiskError) in
-            if try files.size() > bytes { try files.cut(to: target.pageCount) }
+            if try files.size() > bytes { try files.truncate(to: target.pageCount) }
         }
         if target.pageCount < from.pageCount {
             try files.side.truncate(pageCount: target.pageCount)

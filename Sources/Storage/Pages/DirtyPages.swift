@@ -37,7 +37,7 @@ struct DirtyPages {
                 continue
             }
             guard let version = slot.pointee.version(at: target.index),
-                !version.header.pointee.isInBase
+                !version.header.pointee.isInFile
             else { continue }
             changed.append((page, version.header.pointee.hash))
         }

@@ -7,7 +7,7 @@ struct FileClaim {
     private(set) var base: StoreState
     private(set) var isTaken = false
     /// Whether checkpoints are paused while a snapshot is fetched, which is useless if the file advances past it.
-    private var areCheckpointsHeld = false
+    private var areCheckpointsPaused = false
     /// The first failed write or sync; every later claim fails with this error.
     private var failure: StorageError?
 
@@ -21,7 +21,7 @@ struct FileClaim {
     /// - Throws: `busy` if the file is already claimed; the stored error if an earlier write failed.
     mutating func takeForCheckpoint(isUrgent: Bool) throws(StorageError) -> Bool {
         try check()
-        guard !areCheckpointsHeld || isUrgent else { return false }
+        guard !areCheckpointsPaused || isUrgent else { return false }
         isTaken = true
         return true
     }
@@ -47,7 +47,7 @@ struct FileClaim {
 
     mutating func release() { isTaken = false }
 
-    mutating func hold(_ isHeld: Bool) { areCheckpointsHeld = isHeld }
+    mutating func hold(_ isHeld: Bool) { areCheckpointsPaused = isHeld }
 
     /// Refuses all future claims, and returns the error that they will throw.
     mutating func fail(_ error: StorageError) -> StorageError {

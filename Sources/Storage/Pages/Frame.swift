@@ -20,11 +20,11 @@ struct FrameHeader: ~Copyable {
     /// The 1-based page number.
     var page: UInt32 = 0
     /// The frame's position in `FrameCache`, or -1 if it is not cached; guarded by the store's lock.
-    var ringPosition: Int32 = -1
+    var cachePosition: Int32 = -1
     /// The reference bit for clock eviction: 1 if the frame was used since the hand last passed.
     let referenced = Atomic<UInt32>(0)
     /// Whether the database file holds these bytes, or a checkpoint is writing them; guarded by the store's lock.
-    var isInBase = false
+    var isInFile = false
 }
 
 /// A reference to a buffer: `FrameHeader`, the bytes of the page, and padding.

@@ -18,18 +18,18 @@ struct FrameCache {
     var isFull: Bool { frames.count >= framesMax }
 
     mutating func add(_ frame: Frame) {
-        frame.header.pointee.ringPosition = Int32(frames.count)
+        frame.header.pointee.cachePosition = Int32(frames.count)
         frames.append(frame)
     }
 
     mutating func remove(_ frame: Frame) {
-        let position = Int(frame.header.pointee.ringPosition)
+        let position = Int(frame.header.pointee.cachePosition)
         let last = frames.removeLast()
         if last != frame {
             frames[position] = last
-            last.header.pointee.ringPosition = Int32(position)
+            last.header.pointee.cachePosition = Int32(position)
         }
-        frame.header.pointee.ringPosition = -1
+        frame.header.pointee.cachePosition = -1
     }
 
     /// Advances the clock hand to a frame that was not used since the last sweep; the cache must not be empty.

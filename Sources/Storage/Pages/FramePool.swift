@@ -32,8 +32,8 @@ struct FramePool: ~Copyable {
         frame.header.pointee.index.store(index, ordering: .relaxed)
         frame.header.pointee.referenced.store(1, ordering: .relaxed)
         frame.header.pointee.page = page
-        frame.header.pointee.ringPosition = -1
-        frame.header.pointee.isInBase = false
+        frame.header.pointee.cachePosition = -1
+        frame.header.pointee.isInFile = false
         return frame
     }
 

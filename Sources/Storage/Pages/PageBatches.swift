@@ -22,7 +22,7 @@ struct PageBatches {
     private var batches: Deque<PageBatch> = []
     private(set) var publishedCount = 0
     /// A measure of the work for the next `merge`: the batches published since the last one, plus their pages.
-    private var unmerged = 0
+    private var unmergedCount = 0
 
     init(from state: StoreState) {
         (tip, committed, pageCountMax) = (state, state, state.pageCount)
@@ -35,7 +35,7 @@ struct PageBatches {
         publishedCount < batches.count ? batches[batches.count - 1].state : committed
     }
 
-    var needsMerging: Bool { unmerged >= PageLimits.unmergedPagesMax }
+    var needsMerging: Bool { unmergedCount >= PageLimits.unmergedPagesMax }
 
     mutating func append(_ batch: PageBatch) {
         precondition(
@@ -52,7 +52,7 @@ struct PageBatches {
         let batch = batches[publishedCount]
         guard batch.state.index <= index else { return nil }
         publishedCount += 1
-        unmerged += 1 + batch.pages.count
+        unmergedCount += 1 + batch.pages.count
         committed = batch.state
         return batch.pages
     }
@@ -88,7 +88,7 @@ struct PageBatches {
     ///
     /// - Parameter pins: the log indexes that readers have pinned, ascending.
     mutating func merge(pins: [UInt64]) {
-        unmerged = 0
+        unmergedCount = 0
         var pins = pins[...]
         var merged: [PageBatch] = []
         for batch in batches[..<publishedCount] {

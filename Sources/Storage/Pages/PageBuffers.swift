@@ -126,7 +126,7 @@ struct PageBuffers: ~Copyable {
         of page: UInt32, base: StoreState, oldest: UInt64, _ table: borrowing PageTable
     ) -> Bool {
         let slot = table[page]
-        guard page > base.pageCount else { return releaseImage(slot, oldest, table) }
+        guard page > base.pageCount else { return moveCheckpointedToCache(slot, oldest, table) }
         guard oldest >= base.index else { return false }
         dropVersions(slot, through: base.index)
         return true
@@ -159,24 +159,24 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Moves the checkpointed version from the chain to the cache; false if older readers still need the chain.
-    private mutating func releaseImage(
+    private mutating func moveCheckpointedToCache(
         _ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64, _ table: borrowing PageTable
     ) -> Bool {
         var newer: Frame?
         var frame = slot.pointee.newest
         var isHeld = false
         while let current = frame {
-            isHeld = isHeld || current.header.pointee.isInBase
+            isHeld = isHeld || current.header.pointee.isInFile
             guard let older = current.older else { break }
             newer = current
             frame = older
         }
         // Nothing is left to move if the checkpointed version was already retired in favor of a newer one.
         guard isHeld, let frame else { return true }
-        guard frame.header.pointee.isInBase, frame.index <= oldest else { return false }
-        frame.header.pointee.isInBase = false
+        guard frame.header.pointee.isInFile, frame.index <= oldest else { return false }
+        frame.header.pointee.isInFile = false
         versionCount -= 1
-        let isAdmitted = slot.pointee.clean.load(ordering: .relaxed) == nil
+        let isAdmitted = slot.pointee.cachedImage.load(ordering: .relaxed) == nil
         if isAdmitted {
             if cache.isFull { evictOne(table) }
             frame.header.pointee.referenced.store(0, ordering: .relaxed)
@@ -192,7 +192,7 @@ struct PageBuffers: ~Copyable {
     /// Makes a buffer the cached image of its page, which must not already have one.
     private mutating func admit(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
         cache.add(frame)
-        slot.pointee.clean.store(frame.raw, ordering: .releasing)
+        slot.pointee.cachedImage.store(frame.raw, ordering: .releasing)
     }
 
     /// Caches a page that was just read from the file, where its last change was at `index`.
@@ -204,7 +204,7 @@ struct PageBuffers: ~Copyable {
         _ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>, expecting index: UInt64
     ) -> Frame? {
         guard slot.pointee.base.index == index,
-            slot.pointee.clean.load(ordering: .relaxed) == nil, !slot.pointee.base.isSuspect
+            slot.pointee.cachedImage.load(ordering: .relaxed) == nil, !slot.pointee.base.isSuspect
         else {
             pool.recycle(frame)
             return nil
@@ -216,9 +216,9 @@ struct PageBuffers: ~Copyable {
     /// Evicts the cached image of a page; returns false if there is none.
     @discardableResult
     mutating func dropImage(_ slot: UnsafeMutablePointer<PageSlot>) -> Bool {
-        guard let raw = slot.pointee.clean.load(ordering: .relaxed) else { return false }
+        guard let raw = slot.pointee.cachedImage.load(ordering: .relaxed) else { return false }
         let frame = Frame(raw)
-        slot.pointee.clean.store(nil, ordering: .releasing)
+        slot.pointee.cachedImage.store(nil, ordering: .releasing)
         cache.remove(frame)
         retire(frame)
         return true

@@ -48,7 +48,7 @@ struct PageFiles {
     func sync() throws(DiskError) { try database.sync() }
 
     /// Truncates `db` to `pageCount` pages.
-    func cut(to pageCount: UInt32) throws(DiskError) {
+    func truncate(to pageCount: UInt32) throws(DiskError) {
         try database.truncate(to: UInt64(pageCount) << PageLimits.pageShift)
     }
 

@@ -22,7 +22,7 @@ public enum PageLimits {
     /// The maximum number of pages per entry when a large transaction is split into several: about 20 ms of work.
     static let pagesPerPart = 4096
     /// Pages that are written or encoded between two calls of `PageStore.whileLoading`.
-    static let writesPerCall = 512
+    static let writesPerCallback = 512
     /// Below this many bytes LZ4 costs more than it saves.
     static let compressBytesMin = 512
     /// Page buffers that are allocated together: a little over 1 MiB.
@@ -51,7 +51,7 @@ public enum PageLimits {
     /// A slow copy of the database is aborted once the page versions kept in memory exceed this size: 256 MiB.
     public static let copiedOverlayBytesMax = 256 << 20
     /// Pages that the writer reads from the file between two calls of `PageStore.whileLoading`: 50 to 100 ms uncached.
-    static let loadsPerCall = 50
+    static let loadsPerCallback = 50
     /// SQLite VM steps between two calls of `PageStore.whileBusy`: about eight short statements.
     static let stepsPerBusyCall: Int32 = 256
     /// The size of a reader's private SQLite cache, used only for page 1 and when the shared cache is full.

@@ -58,7 +58,7 @@ extension PageStore {
                 var frame = table[page].pointee.newest
                 while let current = frame {
                     // The version stays in memory, and the next checkpoint writes it again.
-                    current.header.pointee.isInBase = false
+                    current.header.pointee.isInFile = false
                     frame = current.older
                 }
                 shared.dirty.add(page, table[page])
@@ -88,11 +88,11 @@ extension PageStore {
             shared.buffers.retireUnpinned(
                 slot, limit: version.index, pins: readers.pins(below: version.index))
             shared.buffers.dropImage(slot)
-            version.header.pointee.isInBase = true
+            version.header.pointee.isInFile = true
             var older = version.older
             while let frame = older {
                 // At most one version of a chain is the file's image.
-                frame.header.pointee.isInBase = false
+                frame.header.pointee.isInFile = false
                 older = frame.older
             }
             slot.pointee.base.replace(index: version.index, hash: version.header.pointee.hash)
@@ -129,7 +129,7 @@ extension PageStore {
     }
 
     /// Preserves the images of pages that are about to be truncated, for readers of states that contain them.
-    func keepCutPages(target: StoreState, from: StoreState) throws(StorageError) {
+    func keepTruncatedPages(target: StoreState, from: StoreState) throws(StorageError) {
         guard target.pageCount < from.pageCount else { return }
         readers.enter(readers.checkpoint)
         defer { readers.leave(readers.checkpoint) }

@@ -47,12 +47,12 @@ extension PageStore {
                         return "page \(page): version \(frame.index) stands after \(newer)"
                     }
                     versions += 1
-                    inFile += frame.header.pointee.isInBase ? 1 : 0
+                    inFile += frame.header.pointee.isInFile ? 1 : 0
                     newer = frame.index
                     next = frame.older
                 }
                 guard inFile <= 1 else { return "page \(page): \(inFile) images of the file" }
-                images += slot.pointee.clean.load(ordering: .relaxed) == nil ? 0 : 1
+                images += slot.pointee.cachedImage.load(ordering: .relaxed) == nil ? 0 : 1
                 dirty += slot.pointee.isDirty ? 1 : 0
                 residual += slot.pointee.isResidual ? 1 : 0
                 if let violation = committedViolation(page, slot, shared) { return violation }
@@ -80,9 +80,9 @@ extension PageStore {
                 return recovery == nil && slot.pointee.base.isSuspect
                     ? "page \(page) may be torn, and is not in memory" : nil
             }
-            // Test `isInBase` and not `base.index`, because a failed checkpoint advances `base.index` too. Accept any
+            // Test `isInFile` and not `base.index`, because a failed checkpoint advances `base.index` too. Accept any
             // page while the file is claimed, because a running checkpoint clears `isDirty` before it writes the page.
-            guard !version.header.pointee.isInBase, !slot.pointee.isDirty, !shared.file.isTaken
+            guard !version.header.pointee.isInFile, !slot.pointee.isDirty, !shared.file.isTaken
             else { return nil }
             return "page \(page): no checkpoint will write version \(version.index)"
         }

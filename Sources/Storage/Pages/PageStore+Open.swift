@@ -139,7 +139,7 @@ extension PageStore {
     /// alone if the checkpointed state is empty: no checksums confirm that state, so truncating could lose data.
     private func truncateExcess(databaseBytes: UInt64, size: UInt64) throws(StorageError) {
         guard size > 0, databaseBytes > size else { return }
-        try onDisk { () throws(DiskError) in try files.cut(to: batches.committed.pageCount) }
+        try onDisk { () throws(DiskError) in try files.truncate(to: batches.committed.pageCount) }
     }
 
     /// Decodes the newest intent and returns it if its checkpoint did not complete.

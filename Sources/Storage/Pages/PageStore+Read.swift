@@ -20,7 +20,7 @@ extension PageStore {
     ) throws(StorageError) -> Frame? {
         let slot = table[page]
         if let version = slot.pointee.version(at: index) { return version }
-        if let raw = slot.pointee.clean.load(ordering: .acquiring) {
+        if let raw = slot.pointee.cachedImage.load(ordering: .acquiring) {
             if let version = slot.pointee.version(at: index) { return version }
             let frame = Frame(raw)
             frame.touch()
@@ -53,7 +53,7 @@ extension PageStore {
                 output.copyMemory(from: version.bytes, byteCount: PageLimits.pageBytes)
                 return
             }
-            if let raw = slot.pointee.clean.load(ordering: .acquiring) {
+            if let raw = slot.pointee.cachedImage.load(ordering: .acquiring) {
                 if slot.pointee.version(at: index) != nil { continue }
                 output.copyMemory(from: Frame(raw).bytes, byteCount: PageLimits.pageBytes)
                 return
@@ -73,7 +73,7 @@ extension PageStore {
         while true {
             let image = baseImage(slot)
             if image.isSuspect { return nil }
-            let taken = withLock { $0.takeForImage(of: page, table, readers) }
+            let taken = withLock { $0.takeCacheBuffer(of: page, table, readers) }
             guard let frame = taken else { return nil }
             do {
                 try readFile(page, into: frame.bytes, for: reader)
@@ -96,7 +96,7 @@ extension PageStore {
             if let installed { return installed }
             // A checkpoint or another reader won the race, so repeat the lookup.
             if let version = slot.pointee.version(at: index) { return version }
-            if let raw = slot.pointee.clean.load(ordering: .acquiring),
+            if let raw = slot.pointee.cachedImage.load(ordering: .acquiring),
                 slot.pointee.version(at: index) == nil
             {
                 return Frame(raw)
@@ -131,7 +131,7 @@ extension PageStore {
     /// Counts a page read from the file, and periodically calls `whileLoading` if the reader is the writer.
     private func countLoad(for reader: UnsafeMutablePointer<ReaderSlot>) {
         reader.pointee.pageLoads += 1
-        guard reader == readers.writer, reader.pointee.pageLoads % PageLimits.loadsPerCall == 0
+        guard reader == readers.writer, reader.pointee.pageLoads % PageLimits.loadsPerCallback == 0
         else { return }
         whileLoading()
     }

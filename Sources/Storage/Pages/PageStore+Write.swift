@@ -14,8 +14,8 @@ extension PageStore {
         frame.bytes.copyMemory(from: bytes, byteCount: PageLimits.pageBytes)
         // Zero SQLite's version number, which it never reads, so that all SQLite versions produce identical pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
-        pending.wrote(page)
-        if pending.pages.count % PageLimits.writesPerCall == 0 { whileLoading() }
+        pending.recordWrite(page)
+        if pending.pages.count % PageLimits.writesPerCallback == 0 { whileLoading() }
     }
 
     /// Returns the pending version of a page, creating it if necessary; call under the store's lock.
@@ -123,7 +123,7 @@ extension PageStore {
                 throw .tooLarge(what: "a batch this large")
             }
             pages.append(page)
-            if pages.count % PageLimits.writesPerCall == 0 { whileLoading() }
+            if pages.count % PageLimits.writesPerCallback == 0 { whileLoading() }
         }
         return (pages, used)
     }
@@ -196,7 +196,7 @@ extension PageStore {
     private func normalizePending() {
         pending.sort()
         withLock { shared in
-            while let page = pending.takeCut() { shared.buffers.popNewest(table[page]) }
+            while let page = pending.takeTruncated() { shared.buffers.popNewest(table[page]) }
             guard pending.pageCount > batches.tip.pageCount else { return }
             let written = pending.pages.drop { $0 <= batches.tip.pageCount }.count
             guard written < Int(pending.pageCount - batches.tip.pageCount) else { return }

@@ -9,7 +9,7 @@ struct PageSlot: ~Copyable {
     /// The head of the version chain, which runs newest first; nil if only the file's image exists.
     let head = Atomic<UnsafeMutableRawPointer?>(nil)
     /// The cached copy of the page in the file, if any; changed only under the store's lock.
-    let clean = Atomic<UnsafeMutableRawPointer?>(nil)
+    let cachedImage = Atomic<UnsafeMutableRawPointer?>(nil)
     let base = BaseImage()
     /// Whether the page is listed in `DirtyPages`; guarded by the store's lock.
     var isDirty = false

@@ -23,7 +23,7 @@ struct PendingPages {
 
     mutating func add(_ page: UInt32) { pages.append(page) }
 
-    mutating func wrote(_ page: UInt32) {
+    mutating func recordWrite(_ page: UInt32) {
         precondition(
             encoded == nil, "SQLite wrote page \(page) before the last batch was sealed")
         pageCount = max(pageCount, page)
@@ -43,7 +43,7 @@ struct PendingPages {
     }
 
     /// Removes and returns one page that is past the end of the database; the pages must be sorted.
-    mutating func takeCut() -> UInt32? {
+    mutating func takeTruncated() -> UInt32? {
         guard let page = pages.last, page > pageCount else { return nil }
         return pages.removeLast()
     }

@@ -29,7 +29,7 @@ struct SharedPages: ~Copyable {
             for page in pages { buffers.retireBelow(table[page], oldest) }
         }
         // Do not release checkpointed versions while a checkpoint runs; it does that itself when it completes. Until
-        // then the file may lack the versions marked `isInBase`, and the old copies kept for readers must stay linked.
+        // then the file may lack the versions marked `isInFile`, and the old copies kept for readers must stay linked.
         if !file.isTaken, residual.shouldRetry(oldest: oldest) {
             releaseResidual(oldest: oldest, table)
         }
@@ -48,7 +48,7 @@ struct SharedPages: ~Copyable {
     }
 
     /// Returns a buffer for caching a page of the file; nil if slow readers keep too many evicted buffers from reuse.
-    mutating func takeForImage(
+    mutating func takeCacheBuffer(
         of page: UInt32, _ table: borrowing PageTable, _ readers: borrowing ReaderSlots
     ) -> Frame? {
         #if SIMULATION

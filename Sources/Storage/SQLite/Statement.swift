@@ -16,7 +16,7 @@ public final class Statement {
     private var handle: OpaquePointer?
     /// An error from preparing or binding, which `step` and `run` throw.
     private var deferredError: StorageError?
-    /// SQLite's VM step counter at the last `takeWork`.
+    /// SQLite's VM step counter at the last `takeStepCount`.
     private var countedSteps: Int32 = 0
     // Keeps the connection open for as long as a statement may run on it.
     private let connection: Connection
@@ -136,7 +136,7 @@ public final class Statement {
 
     /// The number of SQLite VM steps since the last call, including steps spent on rows that were filtered out.
     @inline(__always)
-    func takeWork() -> Int {
+    func takeStepCount() -> Int {
         guard let handle else { return 0 }
         // Take the difference instead of resetting the counter. SQLite calls the progress handler each time this
         // counter has grown by a set amount, so with resets it would never call the handler for short statements.

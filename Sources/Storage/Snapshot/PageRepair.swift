@@ -13,7 +13,7 @@ public final class PageRepair {
         /// The index of the entry that produced the version that the file should hold.
         var targetIndex: UInt64
         /// Whether a replayed entry shrank the database to end before this page; if it returns, it starts as zeros.
-        var isCut = false
+        var isTruncated = false
     }
 
     private let store: PageStore
@@ -95,9 +95,9 @@ public final class PageRepair {
                 guard Self.apply(&body, to: &scratch) else { return false }
                 continue
             }
-            if outdated[position].isCut {
+            if outdated[position].isTruncated {
                 outdated[position].image.bytes = [UInt8](repeating: 0, count: PageLimits.pageBytes)
-                outdated[position].isCut = false
+                outdated[position].isTruncated = false
             }
             guard Self.apply(&body, to: &outdated[position].image.bytes) else { return false }
         }
@@ -105,7 +105,7 @@ public final class PageRepair {
         where outdated[position].image.index < index
             && outdated[position].image.page > entry.pageCount
         {
-            outdated[position].isCut = true
+            outdated[position].isTruncated = true
         }
         return true
     }

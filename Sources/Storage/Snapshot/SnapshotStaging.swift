@@ -73,7 +73,7 @@ public final class SnapshotStaging {
             try disk.syncDirectory(folder)
             return file
         }
-        if let found = try SnapshotManifest.load(disk, folder), found.isUseful(for: base),
+        if let found = try SnapshotManifest.load(disk, folder), found.isResumable(for: base),
             let baseline = found.baseline.addingWanted(corrupt),
             let pages = try StagedPages.load(
                 file, count: found.records, pageCount: found.state.pageCount)
@@ -218,7 +218,7 @@ public final class SnapshotStaging {
             StagedPages.encode(header, bytes, to: &records)
             headers.append(header)
         }
-        try checkBound(headers.count, state)
+        try checkResendLimit(headers.count, state)
         do throws(DiskError) {
             try pages.append(records, headers)
         } catch {
@@ -230,7 +230,7 @@ public final class SnapshotStaging {
     }
 
     /// Restarts the transfer if pages resent by repeated attempts take too much disk space.
-    private func checkBound(_ more: Int, _ state: StoreState) throws(StorageError) {
+    private func checkResendLimit(_ more: Int, _ state: StoreState) throws(StorageError) {
         let bound =
             PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.chunkPagesMax)
         guard Int(pages.count) + more > bound else { return }
@@ -329,7 +329,7 @@ extension SnapshotManifest {
     /// Whether the transfer can be resumed when the database file is at state `local`.
     ///
     /// The file must be at `base` or past it, since its pages are reused, and must still be older than the snapshot.
-    fileprivate func isUseful(for local: StoreState) -> Bool {
+    fileprivate func isResumable(for local: StoreState) -> Bool {
         guard base.index <= local.index, base.index < local.index || base == local || base == .empty
         else { return false }
         return local.index < state.index

@@ -57,21 +57,21 @@ public final class Defragmenter {
         /// The number of pages accessed, including interior and overflow pages.
         var visitCount = 0
         /// The number of pages that the rows would need if stored densely.
-        private var neededCount = 0
+        private var neededPageCount = 0
         private var filledBytes = 0
 
         mutating func add(rowBytes: Int) {
             rowCount += 1
             filledBytes += rowBytes
-            guard neededCount == 0 || filledBytes > Defragmenter.pageBytes else { return }
-            neededCount += 1
+            guard neededPageCount == 0 || filledBytes > Defragmenter.pageBytes else { return }
+            neededPageCount += 1
             filledBytes = rowBytes
         }
 
         /// Whether moving the rows would free enough pages.
         var isSparse: Bool {
-            neededCount < pageCount
-                && (pageCount - neededCount) * Defragmenter.minGainDivisor >= pageCount
+            neededPageCount < pageCount
+                && (pageCount - neededPageCount) * Defragmenter.minGainDivisor >= pageCount
         }
     }
 

@@ -17,7 +17,7 @@ final class ValueDecoder {
     struct Base {
         let bytes: UnsafeRawBufferPointer
         /// The base's stored, possibly compressed, length.
-        let storedCount: Int
+        let storedByteCount: Int
     }
 
     init(connection: Connection) {
@@ -67,7 +67,7 @@ final class ValueDecoder {
             throw failure(revision, "has a malformed base")
         }
         let base = Base(
-            bytes: UnsafeRawBufferPointer(start: output, count: size), storedCount: data.count)
+            bytes: UnsafeRawBufferPointer(start: output, count: size), storedByteCount: data.count)
         loaded = (revision, base)
         return base
     }

@@ -77,6 +77,6 @@ final class ValueEncoder {
         // collects deltas: a key that changed often will likely change again, and a new base shrinks those deltas.
         let share = min(max((Int(former.deltaCount) + 1) / 2, 2), 16)
         return codec.delta(
-            of: value, against: base.bytes, to: output, capacity: base.storedCount / share)
+            of: value, against: base.bytes, to: output, capacity: base.storedByteCount / share)
     }
 }

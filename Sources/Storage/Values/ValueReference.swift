@@ -52,7 +52,7 @@ extension ValueReference {
 extension Statement {
     /// The decoded length of a value, from a column that holds the stored value or its `ValueReference.sizeColumn`.
     @inline(__always)
-    func valueCount(_ column: Int32) -> Int {
+    func valueByteCount(_ column: Int32) -> Int {
         switch storageClass(column) {
         case .text: ValueReference(bytes(column))?.size ?? 0
         case .blob: count(column)

@@ -35,9 +35,9 @@ struct LogSegments {
     private(set) var retired: [LogSegment]
     private(set) var inUse: [LogSegment]
     private(set) var spares: [LogSegment]
-    /// Whether the last preallocation found the disk full; `writeFull` is the same for the last write of a frame.
-    private var prepareFull = false
-    private(set) var writeFull = false
+    /// Whether the last preallocation found the disk full; `writeFoundDiskFull` is the same for the last write of a frame.
+    private var preallocationFoundDiskFull = false
+    private(set) var writeFoundDiskFull = false
     /// Whether a spare was deleted to free space for writes to the active segment, and none was added since.
     private(set) var hasReleasedSpare = false
 
@@ -50,20 +50,20 @@ struct LogSegments {
     var activeCapacity: Int { active.map { max(0, $0.size - $0.end) } ?? 0 }
     /// The sequence number for the next spare.
     var nextSequence: UInt64 { (spares.last?.sequence ?? active?.sequence ?? 0) + 1 }
-    var isFull: Bool { prepareFull || writeFull }
+    var isFull: Bool { preallocationFoundDiskFull || writeFoundDiskFull }
 
-    mutating func recordPrepareFull() { prepareFull = true }
-    mutating func recordWriteFull() { writeFull = true }
+    mutating func recordPrepareFull() { preallocationFoundDiskFull = true }
+    mutating func recordWriteFull() { writeFoundDiskFull = true }
 
-    /// Whether a spare must be preallocated; if there already is one, this also clears `prepareFull`.
+    /// Whether a spare must be preallocated; if there already is one, this also clears `preallocationFoundDiskFull`.
     mutating func wantsSpare() -> Bool {
-        if !spares.isEmpty { prepareFull = false }
+        if !spares.isEmpty { preallocationFoundDiskFull = false }
         return spares.isEmpty
     }
 
     mutating func addSpare(_ spare: LogSegment) {
         spares.append(spare)
-        (hasReleasedSpare, prepareFull) = (false, false)
+        (hasReleasedSpare, preallocationFoundDiskFull) = (false, false)
     }
 
     /// Drops the newest spare and returns its sequence number, for the caller to delete the file.
@@ -71,14 +71,14 @@ struct LogSegments {
     /// Dropping closes the file; deleting an open file would free no space. Returns nil unless the last write found the
     /// disk full and there are more than `count` spares.
     mutating func releaseLastSpare(keeping count: Int) -> UInt64? {
-        guard writeFull, spares.count > count else { return nil }
-        (hasReleasedSpare, prepareFull) = (true, true)
+        guard writeFoundDiskFull, spares.count > count else { return nil }
+        (hasReleasedSpare, preallocationFoundDiskFull) = (true, true)
         return spares.removeLast().sequence
     }
 
     /// Makes the first spare the active segment; `segment` is that spare with its base index and end set.
     mutating func activate(_ segment: LogSegment) {
-        writeFull = false
+        writeFoundDiskFull = false
         spares.removeFirst()
         inUse.append(segment)
     }
@@ -86,7 +86,7 @@ struct LogSegments {
     /// Records a durable frame of `bytes` in the active segment.
     mutating func extendActive(by bytes: Int) {
         inUse[inUse.count - 1].end += bytes
-        writeFull = false
+        writeFoundDiskFull = false
     }
 
     /// Marks every segment with entries up to `index` as corrupt, because it is unknown which of them failed a read.

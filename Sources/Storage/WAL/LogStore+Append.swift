@@ -90,7 +90,8 @@ extension LogStore {
         guard let reserve, segments.isFull else { return charge }
         let need = submitted.bytes + charge + reserve
         let fits =
-            need <= segments.activeCapacity || (!segments.spares.isEmpty && need <= freshCapacity)
+            need <= segments.activeCapacity
+            || (!segments.spares.isEmpty && need <= newSegmentCapacity)
         guard fits else { throw .disk(.full(path: directory)) }
         return charge
     }

@@ -19,7 +19,7 @@ extension LogStore {
             do throws(StorageError) {
                 try writeFrame()
             } catch {
-                if case .disk(.full) = error, try releaseSpare(needsSpare: !fitsCurrent) {
+                if case .disk(.full) = error, try releaseSpare(needsSpare: !fitsActiveSegment) {
                     continue
                 }
                 // Report any progress first; the next call will hit the same error.
@@ -104,7 +104,7 @@ extension LogStore {
     }
 
     /// Whether the next frame fits into the active segment without a rollover.
-    private var fitsCurrent: Bool {
+    private var fitsActiveSegment: Bool {
         guard let segment = withLock({ segments.active }) else { return false }
         return outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false) != nil
     }

@@ -72,7 +72,7 @@ extension LogStore {
         let used = lastUsed.map { scans[...$0] } ?? []
         var unused = Array(scans[used.count...])
         try checkOrder(used)
-        try checkPrepared(unused, after: used.last?.sequence)
+        try checkSpares(unused, after: used.last?.sequence)
         for position in unused.indices { try unused[position].checkUnused() }
         try checkLastSegment(used.last?.sequence, among: names, in: directory)
         for (position, scan) in used.enumerated() {
@@ -140,7 +140,7 @@ extension LogStore {
     /// Checks that the unused, preallocated segments ("spares") show no sign that a used segment was lost.
     ///
     /// The signs are a gap in the sequence numbers (which start at 1), and a file too short to have kept its header.
-    private static func checkPrepared(
+    private static func checkSpares(
         _ unused: [SegmentScan], after last: UInt64?
     ) throws(StorageError) {
         if let short = unused.first(where: { $0.size < LogSegmentHeader.bytes }) {
@@ -254,7 +254,7 @@ extension LogStore {
         var surplus: [String] = []
         for scan in unused {
             if scan.sequence == expected && scan.size == options.segmentBytes
-                && found.spares.count < LogLimits.sparesMax, try scan.isFresh()
+                && found.spares.count < LogLimits.sparesMax, try scan.isUsableAsSpare()
             {
                 found.spares.append(
                     LogSegment(sequence: scan.sequence, file: scan.file, size: scan.size))

@@ -87,10 +87,10 @@ public final class LogStore: @unchecked Sendable {
     public var space: LogSpace {
         monitor.lock()
         defer { monitor.unlock() }
-        let spare = segments.spares.isEmpty ? 0 : freshCapacity
+        let spare = segments.spares.isEmpty ? 0 : newSegmentCapacity
         let prepared = max(0, segments.activeCapacity + spare - submitted.bytes)
         return LogSpace(
-            preparedBytes: segments.writeFull ? 0 : prepared, isFull: segments.isFull,
+            preparedBytes: segments.writeFoundDiskFull ? 0 : prepared, isFull: segments.isFull,
             hasReleasedSpare: segments.hasReleasedSpare)
     }
 
@@ -106,7 +106,7 @@ public final class LogStore: @unchecked Sendable {
     }
 
     /// The bytes free in a new segment, after its header and its copy of the hard state and intent; `monitor` is held.
-    var freshCapacity: Int {
+    var newSegmentCapacity: Int {
         let head = 2 * LogRecordHeader.bytes + LogHardState.payloadBytes + (savedIntent?.count ?? 0)
         return options.segmentBytes - LogLimits.sectorBytes - Self.frameBytes(head)
     }

@@ -153,7 +153,7 @@ struct SegmentScan {
     }
 
     /// Whether an unused file can serve as a spare: it is fully readable and has no first frame left by a crash.
-    func isFresh() throws(StorageError) -> Bool {
+    func isUsableAsSpare() throws(StorageError) -> Bool {
         var scan = self
         return try scan.frameHeader(at: LogLimits.sectorBytes) == nil && scan.unreadable.isEmpty
     }

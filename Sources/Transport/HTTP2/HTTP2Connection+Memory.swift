@@ -76,7 +76,7 @@ extension HTTP2Connection {
     func refuseForMemory(_ call: RPCCall) {
         call.phase = .finished
         session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
-        loop.memory.memory.record(.streamRefused, client: peer.address)
+        loop.memory.shared.record(.streamRefused, client: peer.address)
     }
 
     private func dropResponses(of call: RPCCall) {

@@ -19,10 +19,10 @@ extension LoopContext {
         guard let idle, nowNanoseconds - idle.lastReadNanoseconds >= Limits.idleNanoseconds,
             memory.admitsLarge(bytes)
         else {
-            memory.memory.record(.connectionRefused, client: address)
+            memory.shared.record(.connectionRefused, client: address)
             return false
         }
-        memory.memory.record(.idleConnection, client: idle.peer.address)
+        memory.shared.record(.idleConnection, client: idle.peer.address)
         idle.closeIdle()
         return true
     }
@@ -43,7 +43,7 @@ extension LoopContext {
     }
 
     private func admits(_ hasMemory: Bool, from peer: PeerInfo) -> Bool {
-        if !hasMemory { memory.memory.record(.requestRefused, client: peer.address) }
+        if !hasMemory { memory.shared.record(.requestRefused, client: peer.address) }
         return hasMemory
     }
 
@@ -66,7 +66,7 @@ extension LoopContext {
         for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes })
         where memory.isUnderPressure {
             guard holder.cancelIfSlow(at: now) else { continue }
-            memory.memory.record(.slowClient, client: holder.peer.address)
+            memory.shared.record(.slowClient, client: holder.peer.address)
         }
     }
 }

@@ -150,7 +150,7 @@ package final class LoopContext: @unchecked Sendable {
                     ? memory.admits(request: Limits.callBytes, isLightlyLoaded: true)
                     : memory.admits(longLived: Limits.callBytes, isLightlyLoaded: false))
         else {
-            memory.memory.record(.streamRefused, client: connection.peer.address)
+            memory.shared.record(.streamRefused, client: connection.peer.address)
             return false
         }
         guard callCount >= limits.callsMax else { return true }
@@ -217,7 +217,7 @@ package final class LoopContext: @unchecked Sendable {
             where partialBytes > targetBytes {
                 reportOverload(
                     connection, "\(connection.partialBytes) bytes of requests are incomplete")
-                memory.memory.record(.requestRefused, client: connection.peer.address)
+                memory.shared.record(.requestRefused, client: connection.peer.address)
                 connection.refuseIncomplete(until: targetBytes)
             }
         }
@@ -231,7 +231,7 @@ package final class LoopContext: @unchecked Sendable {
         for holder in holders.sorted(by: { $0.bufferedBytes > $1.bufferedBytes })
         where bufferedBytes > targetBytes && holder.bufferedBytes > 0 {
             reportOverload(holder, "\(holder.bufferedBytes) bytes of responses are unread")
-            memory.memory.record(.slowClient, client: holder.peer.address)
+            memory.shared.record(.slowClient, client: holder.peer.address)
             holder.dropResponses(until: targetBytes)
         }
     }

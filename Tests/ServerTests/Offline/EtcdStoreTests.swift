@@ -98,8 +98,8 @@ import Testing
             settings: ExecutorSettings(quotaBytes: 1000), leaseIDs: LeaseIDGenerator(seed: 0),
             now: Tick(milliseconds: 0), leaseGrace: 0)
         #expect(executor.alarms == Array(rows.prefix(2)))
-        #expect(!executor.isQuotaAlarmOver(bytesInUse: 901))
-        #expect(executor.isQuotaAlarmOver(bytesInUse: 900))
+        #expect(!executor.canClearQuotaAlarm(bytesInUse: 901))
+        #expect(executor.canClearQuotaAlarm(bytesInUse: 900))
     }
 
     @Test("export: an alarm that Martlet raised stays behind, for in etcd it would never end")

@@ -84,11 +84,11 @@ import Transport
             id: 1, name: "m1", peerURLs: [], clientURLs: ["http://m1:2379"], role: .voter)
         func reasons(
             _ role: MemberRow.Role, isLearner: Bool, isPublished: Bool = true
-        ) -> [ClientGate.Reason] {
+        ) -> [ClientGate.Condition] {
             var row = member
             row.role = role
             if !isPublished { row.name = "" }
-            return ClientGate.reasons(in: row, of: member, isLearner: isLearner)
+            return ClientGate.conditions(in: row, of: member, isLearner: isLearner)
         }
         #expect(reasons(.joining, isLearner: true) == [])
         #expect(reasons(.voter, isLearner: false) == [.known, .published])

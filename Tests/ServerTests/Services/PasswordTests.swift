@@ -159,12 +159,12 @@ import Transport
         let now = Tick(milliseconds: 0)
         func digest(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 255)] }
         for number in 0..<AuthLimits.cachedPasswordsMax { memory.add(digest(number), now: now) }
-        #expect(memory.containsAndRenews(digest(0), now: now))
+        #expect(memory.renewIfPresent(digest(0), now: now))
         memory.add(digest(AuthLimits.cachedPasswordsMax), now: now)
         #expect(
-            memory.containsAndRenews(digest(0), now: now)
-                && !memory.containsAndRenews(digest(1), now: now))
-        #expect(memory.containsAndRenews(digest(2), now: now))
+            memory.renewIfPresent(digest(0), now: now)
+                && !memory.renewIfPresent(digest(1), now: now))
+        #expect(memory.renewIfPresent(digest(2), now: now))
     }
 
     /// Without this, 64 wrong passwords of one host take all places, and a right one of another host is refused at
@@ -178,7 +178,7 @@ import Transport
             rig.begin(call, .authenticate, request.encoded())
             return call
         }
-        let wrong = (0..<AuthLimits.hashesFreeMax).map {
+        let wrong = (0..<AuthLimits.hostLimitThreshold).map {
             logIn("x\($0)", from: "10.0.0.1:\(1000 + $0)")
         }
         let same = logIn("x0", from: "10.0.0.1:1999")
@@ -215,7 +215,7 @@ import Transport
             return place
         }
         let all = (0..<100).compactMap { _ in take() }
-        #expect(all.count == AuthLimits.hashesFreeMax)
+        #expect(all.count == AuthLimits.hostLimitThreshold)
         let first = try #require(all.first)
         first.join(FakeCall())
         first.abandon()

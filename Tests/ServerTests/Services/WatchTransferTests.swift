@@ -128,7 +128,7 @@ import Testing
         world.put("small", "v")
         world.settle()
         #expect(try large.revisions() == [] && small.revisions() == [3])
-        #expect(world.hub.memory.memory.count(of: .responseQueued) > 0)
+        #expect(world.hub.memory.shared.count(of: .responseQueued) > 0)
 
         world.hub.memory.charge(-8_500 << 10)
         world.loop.pass(milliseconds: 200)

@@ -330,12 +330,14 @@ import Testing
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [7])
         status.incarnation = 0xF1
-        #expect(directory.removal(of: Self.hello(7))?.contains("member 7 was removed") == true)
-        #expect(directory.removal(of: Self.hello(7, incarnation: 0xF2)) == nil)
-        #expect(directory.removal(of: Self.hello(7, channel: .bootstrap)) == nil)
-        #expect(directory.removal(of: Self.hello(2)) == nil)
+        #expect(
+            directory.removalRefusal(of: Self.hello(7))?.contains("member 7 was removed") == true)
+        #expect(directory.removalRefusal(of: Self.hello(7, incarnation: 0xF2)) == nil)
+        #expect(directory.removalRefusal(of: Self.hello(7, channel: .bootstrap)) == nil)
+        #expect(directory.removalRefusal(of: Self.hello(2)) == nil)
         // Nor is one that is not known taken for a new member by this question.
-        #expect(directory.removal(of: Self.hello(3)) == nil && !directory.isProvisionalPeer(3))
+        #expect(
+            directory.removalRefusal(of: Self.hello(3)) == nil && !directory.isProvisionalPeer(3))
     }
 
     // If the leader has gone on writing while the other was down, it never answers the other again without this, and

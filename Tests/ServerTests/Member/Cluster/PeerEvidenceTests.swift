@@ -263,7 +263,9 @@ import Testing
     @Test("a contested member lets clients in only with a quorum")
     func contested() {
         var gate = ClientGate()
-        for reason in [.known, .published, .contested] as [ClientGate.Reason] { gate.allow(reason) }
+        for reason in [.known, .published, .contested] as [ClientGate.Condition] {
+            gate.allow(reason)
+        }
         _ = gate.check(now: Tick(milliseconds: 0))
         guard case .wait = gate.check(now: Tick(milliseconds: 60_000)) else {
             Issue.record("it serves without a quorum")

@@ -81,9 +81,9 @@ import Testing
     @Test("a resident size near the limit holds large messages back, but never all of them")
     func backstop() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
-        account.memory.update(freeBytes: -1 << 20)
+        account.shared.update(freeBytes: -1 << 20)
         #expect(account.admitsLarge(20 << 20) && !account.admitsLarge(30 << 20))
-        account.memory.update(freeBytes: 1 << 30)
+        account.shared.update(freeBytes: 1 << 30)
         #expect(account.admitsLarge(79 << 20))
     }
 }

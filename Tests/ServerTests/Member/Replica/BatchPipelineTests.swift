@@ -65,9 +65,11 @@ import Testing
         let later = Tick(milliseconds: 120)
         #expect(!batches.hasWindow(isSoleVoter: true, now: later))
         #expect(!batches.hasWindow(isSoleVoter: false, now: Tick(milliseconds: 119)))
-        #expect(batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == later)
+        #expect(
+            batches.hasWindow(isSoleVoter: false, now: later) && batches.nextExtraBatchAt == later)
         for index in 3...16 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }
-        #expect(!batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == nil)
+        #expect(
+            !batches.hasWindow(isSoleVoter: false, now: later) && batches.nextExtraBatchAt == nil)
     }
 
     @Test("a batch runs again once for each corrupt page, until a batch succeeds")

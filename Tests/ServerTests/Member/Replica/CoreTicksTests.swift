@@ -23,7 +23,7 @@ import Testing
     @Test("ticks: each is due once, at equal distances")
     func take() {
         var ticks = Self.ticks()
-        #expect(!ticks.areDue(now: Self.at(99)) && ticks.areDue(now: Self.at(100)))
+        #expect(!ticks.isDue(now: Self.at(99)) && ticks.isDue(now: Self.at(100)))
         #expect(ticks.due(after: 1) == Self.at(100) && ticks.due(after: 3) == Self.at(150))
         let counts = [100, 124, 150, 151].map { Self.taken(&ticks, now: $0) }
         #expect(counts == [1, 0, 2, 0])
@@ -34,7 +34,7 @@ import Testing
         var ticks = Self.ticks()
         // 100, 125 and 150 are due, and the third has an effect
         let first = ticks.skip(before: 3, now: Self.at(160))
-        #expect(first == 2 && ticks.areDue(now: Self.at(160)))
+        #expect(first == 2 && ticks.isDue(now: Self.at(160)))
         let second = ticks.skip(before: 1, now: Self.at(160))
         #expect(second == 0 && Self.taken(&ticks, now: 160) == 1)
     }

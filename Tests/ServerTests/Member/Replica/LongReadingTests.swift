@@ -62,7 +62,7 @@ import Testing
         // Whether a caller may write all keys of a lease
         signs = 0
         executor.beginBatch(now: Tick(milliseconds: 0), term: 3, bytesInUse: 0, isDiskFull: false)
-        try executor.eachKey(ofLease: 7) { _ in }
+        try executor.checkEachKey(ofLease: 7) { _ in }
         #expect(signs > 0)
     }
 

@@ -64,10 +64,10 @@ private final class FakeUsage: PageUsage {
     @Test("memory: packing spares a copy of an old state once that keeps some")
     func copies() {
         (usage.overlayBytes, usage.servesOldReader) = (6, true)
-        #expect(!memory.servesCopy)
+        #expect(!memory.holdsMuchForOldReader)
         usage.overlayBytes = 7
-        #expect(memory.servesCopy)
+        #expect(memory.holdsMuchForOldReader)
         usage.servesOldReader = false
-        #expect(!memory.servesCopy)
+        #expect(!memory.holdsMuchForOldReader)
     }
 }

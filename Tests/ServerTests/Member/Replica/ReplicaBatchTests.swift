@@ -87,7 +87,7 @@ import TestSupport
     @Test("batch: what a page counts for follows the last turn that has read many")
     func pageLoadCost() {
         let cold = ReplicaLimits.changesPerPageLoad
-        let quick = ReplicaLimits.changesPerQuickPageLoad
+        let quick = ReplicaLimits.changesPerCachedPageLoad
         var cost = PageLoadCost(loads: 7)
         #expect(cost.changesPerLoad == cold)
         let turns: [(milliseconds: UInt64, count: Int, expected: Int)] = [
@@ -288,12 +288,12 @@ import TestSupport
             let key = Bytes([number] + noise.array)
             #expect(Self.isTaken(rig.ask(.put(PutRequest(key: key, value: "v")))))
         }
-        while rig.log.space.preparedBytes > ReplicaLimits.preparedBytesMin + 1 << 20 {
+        while rig.log.space.preparedBytes > ReplicaLimits.logReserveBytes + 1 << 20 {
             _ = rig.ask(.put(PutRequest(key: "filler", value: filler)))
         }
         rig.disk.setCapacity(rig.disk.usedBytes)
         #expect(throws: StorageError.self) { try rig.log.housekeep() }
-        #expect(rig.log.space.preparedBytes >= ReplicaLimits.preparedBytesMin)
+        #expect(rig.log.space.preparedBytes >= ReplicaLimits.logReserveBytes)
         // When all are deleted at once, in one turn with another deletion
         let all = DeleteRangeRequest(key: Bytes([0]), rangeEnd: Bytes([7]))
         let large = rig.send(.deleteRange(all))

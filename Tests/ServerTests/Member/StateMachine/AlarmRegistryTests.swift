@@ -22,12 +22,12 @@ import Testing
     @Test("alarms: one that the store raised for two causes ends with the second, under any leader")
     func causes() throws {
         let connection = try Self.store()
-        var registry = try AlarmRegistry(connection: connection, own: Self.own)
+        var registry = try AlarmRegistry(connection: connection, ownID: Self.own)
         try registry.raiseNoSpace(.disk)
         #expect(registry.rows == [Self.ownRow] && !registry.isRaisedByQuota)
         try registry.raiseNoSpace(.quota)
         // When another member leads
-        var next = try AlarmRegistry(connection: connection, own: 8)
+        var next = try AlarmRegistry(connection: connection, ownID: 8)
         #expect(next.isRaisedByQuota && next.isRaised(.noSpace) && next.kinds == 1 << 1)
         try next.clearNoSpace(.quota)
         #expect(next.rows == [Self.ownRow] && !next.isRaisedByQuota)
@@ -38,7 +38,7 @@ import Testing
     @Test("alarms: one that an operator raised, too, is theirs to clear")
     func operators() throws {
         let connection = try Self.store()
-        var registry = try AlarmRegistry(connection: connection, own: Self.own)
+        var registry = try AlarmRegistry(connection: connection, ownID: Self.own)
         try registry.raiseNoSpace(.quota)
         try registry.forgetNoSpaceCauses(of: Self.own)
         try registry.raise(Self.ownRow)
@@ -55,9 +55,9 @@ import Testing
     @Test("alarms: what a leader raised that fails is the next one's from then on")
     func leaders() throws {
         let connection = try Self.store()
-        var registry = try AlarmRegistry(connection: connection, own: Self.own)
+        var registry = try AlarmRegistry(connection: connection, ownID: Self.own)
         try registry.raiseNoSpace(.disk)
-        var next = try AlarmRegistry(connection: connection, own: 8)
+        var next = try AlarmRegistry(connection: connection, ownID: 8)
         try next.raiseNoSpace(.disk)
         #expect(next.rows == [AlarmRow(member: 8, kind: 1)])
     }

@@ -242,7 +242,7 @@ private struct TreeRig {
             }
         }
         func response(_ path: String, isCurrent: Bool = true) throws -> V2Response? {
-            try tree.reader.plainResponse(at: V2Path(.keys, path.utf8)) { isCurrent }
+            try tree.reader.fastPathResponse(at: V2Path(.keys, path.utf8)) { isCurrent }
         }
         for path in plain {
             #expect(
