@@ -42,7 +42,7 @@ package enum AuthLimits {
     package static let hashesWaitingMax = 64
     /// While fewer hashes than this are queued, `hashesPerHostMax` does not apply.
     package static let hostLimitThreshold = hashesWaitingMax / 2
-    /// The most queued hashes per client host once the queue reaches `hostLimitThreshold`, so that other hosts get slots.
+    /// The most queued hashes per client host once the queue reaches `hostLimitThreshold`, so others get slots.
     package static let hashesPerHostMax = 8
     /// The memory per event loop for logins that wait for a password hash; identical logins share one hash.
     package static let loginsWaitingBytesMax = 64 << 20

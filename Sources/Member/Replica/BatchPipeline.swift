@@ -68,7 +68,7 @@ struct ProposedBatch {
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
 /// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or at shutdown.
-/// - A request in `retryableCalls` is removed when it is responded to or retried, so an attempt is retried at most once.
+/// - A request in `retryableCalls` is removed with its response or retry, so an attempt is retried at most once.
 /// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.

@@ -113,7 +113,7 @@ public enum Schema {
     }
 
     #if SIMULATION
-        /// Makes a newly opened write connection behave like Martlet's first release, which lacked `addedTableStatements`.
+        /// Makes a newly opened write connection behave like a release that lacked `addedTableStatements`.
         ///
         /// Those tables are created as TEMP tables, so statements that use them work, but they never reach the store.
         package static func actAsFirstRelease(on connection: Connection) throws(StorageError) {

@@ -35,7 +35,7 @@ struct LogSegments {
     private(set) var retired: [LogSegment]
     private(set) var inUse: [LogSegment]
     private(set) var spares: [LogSegment]
-    /// Whether the last preallocation found the disk full; `writeFoundDiskFull` is the same for the last write of a frame.
+    /// Whether the last preallocation found the disk full; `writeFoundDiskFull` is the same for the last frame.
     private var preallocationFoundDiskFull = false
     private(set) var writeFoundDiskFull = false
     /// Whether a spare was deleted to free space for writes to the active segment, and none was added since.
