@@ -26,8 +26,9 @@ struct ArchiveRetention {
     /// - Parameters:
     ///   - current: the writer's newest chain that has a base.
     ///   - chains: all chains of the same timeline (a cluster's history since its bootstrap or restore).
+    ///   - isLive: whether `current` is being written, and so is known to hold the cluster's present history.
     func obsoletePaths(
-        behind current: ArchiveChain, among chains: [ArchiveChain]
+        behind current: ArchiveChain, among chains: [ArchiveChain], isLive: Bool
     ) throws(ArchiveError) -> [String] {
         guard let anchor = current.bases.dropLast().last ?? current.bases.last else { return [] }
         let end = (
@@ -38,9 +39,9 @@ struct ArchiveRetention {
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
             // Checking a base is costly. No files precede the first base, so check it only if it frees another chain.
-            let isCurrent = chain.name == current.name
+            let isLive = isLive && chain.name == current.name
             let isFirstNeeded = chains.contains {
-                Self.isReplaced($0, by: chain, from: first, isCurrent: isCurrent)
+                Self.isReplaced($0, by: chain, from: first, isLive: isLive)
             }
             guard
                 let kept = try newestExpiredBase(
@@ -50,7 +51,7 @@ struct ArchiveRetention {
             }
             paths += try files(of: chain.name, before: kept)
             for other in chains where other.name != current.name && !removed.contains(other.name) {
-                guard Self.isReplaced(other, by: chain, from: kept, isCurrent: isCurrent) else {
+                guard Self.isReplaced(other, by: chain, from: kept, isLive: isLive) else {
                     continue
                 }
                 removed.append(other.name)
@@ -63,14 +64,14 @@ struct ArchiveRetention {
 
     /// Whether `other` has nothing newer than `base` of `chain`, and so can be removed.
     ///
-    /// A sibling (another member's chain of this timeline) is judged by log index, but only against the current chain.
+    /// A sibling (another member's chain of this timeline) is judged by log index, but only against a live chain.
     /// An older chain may hold entries that were lost when the cluster was put back to older data. Their indexes can
     /// exceed those of every live chain, which would make a live sibling look obsolete.
     private static func isReplaced(
-        _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName, isCurrent: Bool
+        _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName, isLive: Bool
     ) -> Bool {
         chain.supersedes(other)
-            || isCurrent && other.isSibling(of: chain) && !other.bases.isEmpty
+            || isLive && other.isSibling(of: chain) && !other.bases.isEmpty
                 && other.end?.index ?? 0 < base.start
     }
 

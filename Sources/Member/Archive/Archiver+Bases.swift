@@ -229,6 +229,7 @@ extension Archiver {
             retentionSeconds: settings.retentionSeconds, store: store, nowIfFull: emergency)
         return try retention.obsoletePaths(
             behind: current,
-            among: chains.filter { $0.name == current.name || $0.name != chain?.name })
+            among: chains.filter { $0.name == current.name || $0.name != chain?.name },
+            isLive: current.name == chain?.name)
     }
 }

@@ -26,11 +26,11 @@ import Testing
         return chain
     }
 
-    private func obsoletePaths(behind name: ChainName) throws -> [String] {
+    private func obsoletePaths(behind name: ChainName, isLive: Bool = true) throws -> [String] {
         let chains = try ArchiveChain.list(in: store)
         let current = try #require(chains.first { $0.name == name })
         return try ArchiveRetention(retentionSeconds: 10, store: store)
-            .obsoletePaths(behind: current, among: chains)
+            .obsoletePaths(behind: current, among: chains, isLive: isLive)
     }
 
     @Test("archive: a history that a rollback discarded does not expire an idle member's new chain")
@@ -49,5 +49,7 @@ import Testing
         let sibling = try addChain(writer: 2, bases: [(10, 1)])
         let current = try addChain(writer: 1, bases: [(10, 1), (50, 20), (90, 40), (99, 60)])
         #expect(try obsoletePaths(behind: current).contains(sibling.path))
+        // A chain that its writer has given up may hold a history that a rollback discarded.
+        #expect(try !obsoletePaths(behind: current, isLive: false).contains(sibling.path))
     }
 }
