@@ -118,7 +118,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the archive lacks the changes of the last {{ $value | humanizeDuration }}"
-          advice: Run "martlet status". The log of the leader has the reason.
+          advice: Run "martlet status", which names the archive's writer. Its log has the reason.
       - alert: MartletArchiveConflict
         expr: martlet_archive_conflict > 0
         labels: {severity: critical}

@@ -31,7 +31,7 @@ extension Survey {
                     ? "It is known to have revision \(progress.revision)."
                     : "No revision is known.",
             ],
-            fix: writer.map { "\"journalctl -u martlet -p err\" on \($0) shows why." }
+            fix: writer.map { "\"journalctl -u martlet -p warning\" on \($0) shows why." }
                 ?? "Give the leader the backup flags. If the archive is no longer wanted, run \"martlet backup off\"."
         )
     }

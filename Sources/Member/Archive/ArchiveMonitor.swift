@@ -13,16 +13,17 @@ package struct ArchiveMonitor: Sendable {
     package static let reportMilliseconds: UInt64 = 1000
     /// How long a report counts as current.
     private static let freshMilliseconds = 3 * reportMilliseconds
+    private static let samplesMax = 64
 
     private let member: MemberID
     private var reports: [(member: MemberID, progress: ArchiveProgress, received: Tick)] = []
     /// The latest progress of any writer, including this member.
     private var known = ArchiveProgress.empty
     private var completeAt: Tick
-    /// A revision that this member has applied and no writer has reported yet, and when it was first seen.
+    /// Samples of the revisions that this member has applied and no writer has reported yet, oldest first.
     ///
     /// A follower that writes its own chain cannot tell that it lags behind the cluster, so other members measure that.
-    private var unreported: (revision: Int64, since: Tick)?
+    private var unreported: [(revision: Int64, since: Tick)] = []
     private var isWriter = false
     /// Whether the leader is another member that sends no reports, as older releases do.
     private var leaderSendsNoReports = false
@@ -38,7 +39,7 @@ package struct ArchiveMonitor: Sendable {
         reports.append((sender, progress, now))
         guard progress.writer == sender.rawValue, !isWriter else { return }
         known = progress
-        if let unreported, progress.revision >= unreported.revision { self.unreported = nil }
+        unreported.removeAll { $0.revision <= progress.revision }
         let lag = min(progress.lagMilliseconds, now.milliseconds)
         completeAt = max(completeAt, Tick(milliseconds: now.milliseconds - lag))
     }
@@ -66,9 +67,12 @@ package struct ArchiveMonitor: Sendable {
         leaderSendsNoReports = leader != nil && !hasReports(from: leader, now: now)
         if !isExpected || leaderSendsNoReports || known.hash == state.hash { completeAt = now }
         if record?.hasMemberChains != true {
-            unreported = nil
-        } else if unreported == nil, state.revision > known.revision {
-            unreported = (state.revision, now)
+            unreported = []
+        } else if state.revision > unreported.last?.revision ?? known.revision {
+            if unreported.count == Self.samplesMax {
+                unreported = stride(from: 0, to: Self.samplesMax, by: 2).map { unreported[$0] }
+            }
+            unreported.append((state.revision, now))
         }
     }
 
@@ -97,10 +101,11 @@ package struct ArchiveMonitor: Sendable {
         }
         let writers = freshReports(now).filter { $0.progress.writer == $0.member.rawValue }
             .map(\.progress)
-        if var best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) {
-            best.lagMilliseconds = max(best.lagMilliseconds, now.since(unreported?.since ?? now))
-            return best
-        }
+        let best = writers.min { $0.lagMilliseconds < $1.lagMilliseconds }
+        progress = best ?? progress
+        progress.lagMilliseconds = max(
+            progress.lagMilliseconds, now.since(unreported.first?.since ?? now))
+        guard best == nil else { return progress }
         (progress.writer, progress.hasConflict) = (0, false)
         if !isExpected { return .empty }
         if leaderSendsNoReports { progress.lagMilliseconds = 0 }

@@ -60,12 +60,13 @@ package final class Archiver {
         let clocks: ClockReading
         /// Whether this member is the only voter, so that it can neither lag nor be deposed.
         let isSoleVoter: Bool
-        /// Whether a leader is known; without one, this member cannot tell whether it lags behind the cluster.
+        /// Whether this member knows a leader and applies its entries; otherwise it may lag behind the cluster.
         let hasLeader: Bool
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
             (self.now, self.clocks) = (now, clocks)
-            (isSoleVoter, hasLeader) = (status.readsLocally, status.leader != nil)
+            isSoleVoter = status.readsLocally
+            hasLeader = status.leader != nil && !status.isStalled
         }
     }
 

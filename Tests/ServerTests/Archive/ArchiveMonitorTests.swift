@@ -30,6 +30,19 @@ import Testing
         #expect(monitor.progress(at: at(32)).lagMilliseconds == 0)
     }
 
+    @Test("archive: the lag stays when a writer that is far behind advances a little, or stops")
+    func slowWriter() {
+        var monitor = ArchiveMonitor(member: leader, now: at(0))
+        let record = ArchiveRecord.with { $0.hasMemberChains = true }
+        for second: UInt64 in 1...50 {
+            monitor.receive(report(revision: Int64(second / 10)), from: writer, now: at(second))
+            monitor.noteIdle(
+                record: record, leader: leader, state: (second, Int64(second)), now: at(second))
+        }
+        #expect(monitor.progress(at: at(50)).lagMilliseconds == 44_000)
+        #expect(monitor.progress(at: at(60)).lagMilliseconds == 54_000)
+    }
+
     @Test("archive: the time under a leader that sends no reports does not count as lag afterward")
     func olderLeader() {
         var monitor = ArchiveMonitor(member: 1, now: at(0))
