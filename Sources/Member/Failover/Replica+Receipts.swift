@@ -3,10 +3,12 @@
 // (Replica+Forward.swift), a deposed leader's own requests (Replica+Orphans.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// Each entry is replicated with receipts, which name the forwarded requests that it holds and carry their responses. A
-// leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log. A
-// member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it had
-// the receipts of all of them and none named the request, the request had no effect and never will.
+// An entry's receipts name the forwarded requests that may have changed the store in it, and carry the responses that
+// fit. They are sent with the entry but kept only in memory, so a member may have an entry without its receipts.
+//
+// A leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log.
+// A member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it
+// had the receipts of all of them and none named the request, the request had no effect and never will.
 
 internal import Etcd
 internal import Raft

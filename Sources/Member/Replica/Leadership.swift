@@ -6,7 +6,8 @@ internal import Storage
 
 /// The leader's SQLite write connection, with its transaction statements and executor.
 ///
-/// Each term opens a new connection, because SQLite's cache is stale once other leaders' entries have changed pages.
+/// A connection is never reused after pages have changed beneath it, because SQLite's cache would be stale. So each
+/// term opens a new one, and so does each discarded batch (`resetTip`).
 struct Tip {
     let connection: Connection
     let begin: Statement

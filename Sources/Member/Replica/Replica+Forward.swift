@@ -9,7 +9,8 @@
 //                    in the log
 //
 // A request with an unknown outcome is never resent, as it may have executed. Lease queries are idempotent, so they are
-// resent. The leader's response is held until this member has applied the state that it reflects.
+// resent. The leader's response is held until this member has applied the state that it reflects, unless it is a
+// successful keepalive, which does not depend on local state.
 //
 // A receipt is a record, replicated with a log entry, that the entry holds a given request. A fence is a barrier
 // request that makes the leader refuse the sender's earlier requests. A read round is a number that a follower echoes
@@ -133,7 +134,7 @@ extension Replica {
 
     private func requeueAfterRefusal(_ request: ReplicaRequest) {
         requeue(request)
-        // Pause forwarding only if the current leader refused; a former leader's refusal says nothing about its load.
+        // Pause only for a request of the current term; an older refusal says nothing about the current leader.
         guard request.sent.term == node.term else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
     }

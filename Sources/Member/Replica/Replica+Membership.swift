@@ -91,7 +91,7 @@ extension Replica {
         do throws(StorageError) {
             _ = try log.append([], hardState: state)
         } catch .queueFull {
-            // Harmless: the log's write queue is full, and the next entry will carry the commit index.
+            // The log's write queue is full, so the commit index has to wait for the next entry after all.
         }
     }
 

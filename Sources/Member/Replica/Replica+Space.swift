@@ -33,9 +33,11 @@ extension Replica {
 
     /// Marks this member as stalled if it lacks committed entries and has applied none for three election timeouts.
     ///
-    /// Only a lack of space or a corrupt database counts as a stall; being slow or catching up does not.
+    /// The cause is a corrupt database, or entries refused for lack of memory or space or because the disk is behind.
+    /// A member that still applies entries, however slowly, is not stalled.
     func checkForStall() {
-        // Reset without a leader: nobody resends the refused entries, so a stall would outlast the lack of space.
+        // Without a leader, nobody resends the refused entries, so this member could not notice that it has space
+        // again. Only the timer is reset; `status.isStalled` keeps its value.
         guard node.leader != nil else { return stallDetector.reset() }
         var isStalled = false
         if isLeading {

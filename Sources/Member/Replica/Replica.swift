@@ -8,8 +8,8 @@
 //   saved, commit --> pages published --> events to watches --> responses to callers
 //
 // A batch is a group of requests executed as one transaction, and the window limits the uncommitted batches.
-// Invariants: published <= committed <= tip, as log indexes. A response is sent only after its batch and all earlier
-// batches are committed. No transaction stays open between two inputs.
+// Invariants: the published index exceeds neither Raft's commit index nor the tip's index. A response is sent only
+// after its batch and all earlier batches are committed. No transaction stays open between two inputs.
 
 internal import Etcd
 package import Raft

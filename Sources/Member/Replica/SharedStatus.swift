@@ -18,7 +18,7 @@ package final class SharedStatus: Sendable {
     private let atomicURLUnconfirmed = Atomic<Bool>(false)
     private let atomicHasLostEntries = Atomic<Bool>(false)
     private let lostEntries = Mutex<[LostEntries]>([])
-    /// Records of which forwarded requests each entry holds; shared because other threads attach them to messages.
+    /// Records of which forwarded requests each entry holds; shared because the host attaches them to messages.
     let receipts = Mutex(ReceiptTable())
     private let atomicLastTerm = Atomic<UInt64>(0)
     private let atomicLastIndex = Atomic<UInt64>(0)

@@ -11,7 +11,8 @@ internal import Raft
 /// The client may never get the leader's response if the connection breaks or the leader changes. A request is
 /// *traceable* if this member can then learn from the committed log whether it was executed (Replica+Receipts.swift).
 /// After a broken connection this also takes a *fence*, a barrier request after which the leader refuses everything
-/// that this member sent earlier (Replica+Fence.swift). A *light* request is a small one (`ReplicaRequest.isLight`).
+/// that this member sent earlier (Replica+Fence.swift). A *light* request is a small one that is not part of a burst
+/// (`ReplicaRequest.isLight`).
 ///
 /// Invariants:
 /// - A request stays in the table from when it is sent until its outcome is known or can no longer be learned.

@@ -1,6 +1,7 @@
 // LogSegments.swift: the log's segment files, and the stages that each passes: spare, in use, retired.
 // Belongs here: the bookkeeping in memory. Never here: locks (LogStore), disk I/O (LogStore+Housekeeping.swift).
-// A spare is preallocated and empty. A retired segment is no longer needed, and waits to be recycled or deleted.
+// A spare is preallocated and not yet in use; a recycled one still holds its old frames, which have another sequence
+// number. A retired segment is no longer needed, and waits to be recycled or deleted.
 
 struct LogSegment {
     static let suffix = ".wal"
