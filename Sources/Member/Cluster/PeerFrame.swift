@@ -56,8 +56,9 @@ package enum PeerFrame: UInt8 {
     /// chunk of the winner's data; both get a `bootstrapResponse`.
     case migrationRequest = 17
     case migrationChunk = 18
-    /// Bootstrap channel: a discovery probe; like the next three, it gets a `bootstrapResponse` frame, which for a
-    /// probe carries a `ParticipantResponse`.
+    /// Bootstrap channel: a discovery probe, which gets a `bootstrapResponse` frame with a `ParticipantResponse`.
+    ///
+    /// The next three requests also get a `bootstrapResponse` frame.
     case participantRequest = 19
     /// Bootstrap channel: asks a waiting member to bootstrap a cluster (`AuthenticatedRequest` of `BootstrapProposal`).
     case bootstrapProposal = 20

@@ -16,7 +16,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         case otherIncarnation
         /// Data of a cluster with another ID, which lists this member's ID at this address.
         case otherCluster(UInt64)
-        /// Data of this incarnation, but this member has no record of adding the peer, so its own data is an old copy.
+        /// Data of this incarnation; this member has no record of adding the peer, so the local store is an old copy.
         case forgottenMember
         /// etcd's data under the same cluster id.
         case etcdData
@@ -28,7 +28,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         var removed: [UInt64] = []
         /// Whether this member bootstrapped or migrated its cluster as the only member.
         var isSoleInitialMember = false
-        /// Whether this process started without data.
+        /// Whether this process started without data, apart from the log entry that creates the tables.
         var beganEmpty = false
         var incarnation: UInt64 = 0
         /// Whether this member leads as the sole voter, so that its table has every member that was ever added.

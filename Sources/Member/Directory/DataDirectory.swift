@@ -207,7 +207,7 @@ package struct DataDirectory {
     /// The marker that records why a peer refused this member's bootstrap; removed when a new identity is set.
     package var refusalPath: String { "\(path)/\(Self.refusalName)" }
 
-    /// The marker that shows that `--force-new-cluster` was applied, and that every start since has had that flag.
+    /// The marker that exists from when `--force-new-cluster` is applied until the first start without that flag.
     package var forcedMark: String { "\(path)/\(Self.forcedName)" }
 
     /// Whether a peer refused this member's bootstrap at an earlier start.

@@ -18,7 +18,7 @@ package struct LogDirectory {
     /// The lock on a separate log, needed because a copy of the data directory would have its own LOCK file.
     private let lock: (any DiskLock)?
 
-    /// The subdirectory of `--wal-dir` that holds the log, apart from etcd's own files in `--wal-dir` itself.
+    /// The subdirectory of `--wal-dir` that holds the log; it keeps the log separate from etcd's files.
     static let folderName = "martlet-log"
     private static let ownerName = "owner"
     /// The files in a log directory that are not part of the log.

@@ -40,7 +40,7 @@ struct Receipt: WireMessage, Hashable {
     }
 }
 
-/// All receipts of one entry; an empty list proves that it holds no forwarded request.
+/// All receipts of one entry; an empty list proves that the entry holds no changes of a forwarded request.
 struct EntryReceipts: WireMessage, Hashable {
     var entry = EntryID.zero
     /// An encoded list of `Receipt`; a member decodes it only while it awaits responses to forwarded requests.

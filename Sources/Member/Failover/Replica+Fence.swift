@@ -2,10 +2,10 @@
 // Belongs here: both sides of a fence. Never here: leader changes (Replica+Receipts.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// A follower can tell that a forwarded request had no effect once it applies an entry of a later term. If the leader
+// A follower normally learns the outcome of a forwarded request once it applies an entry of a later term. If the leader
 // stays, no such entry comes, so the follower forwards a fence, a barrier request. After executing it, the leader
 // refuses everything that this follower sent earlier. Once the follower has applied the log up to the index in the
-// fence's response, it has seen every entry that can hold a lost request, and can resend those that none held.
+// fence's response, it has seen every entry that can hold a lost request, and can resend the requests that none held.
 
 internal import Etcd
 internal import Raft

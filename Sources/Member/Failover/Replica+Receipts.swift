@@ -36,7 +36,7 @@ extension Replica {
         if !isSingleNode { keep([EntryReceipts(of: entry, responses: responses)]) }
     }
 
-    /// Keeps receipts until their requests time out, because as the next leader this member would have to send them.
+    /// Keeps receipts until their requests time out; a follower keeps all, as it would send them if it became leader.
     func keep(_ receipts: [EntryReceipts]) {
         #if SIMULATION
             if settings.isFirstRelease { return }

@@ -32,7 +32,7 @@ extension Executor {
         }.encoded()
     }
 
-    /// The format for a new cluster; nil if it is already chosen, or a member has yet to report what it accepts.
+    /// The format for a new cluster; nil if it is already chosen, or depends on what a member has yet to report.
     var initialFormat: StoreFormat? {
         guard converter.state.isUndecided else { return nil }
         let support = support(for: .newest)

@@ -15,7 +15,7 @@ struct ValueRewriting {
     private var limit: Int
     private let limitMax: Int
 
-    /// The time between two passes: a key that is updated all the time is rewritten in full at most this often.
+    /// The time between scheduled passes; it limits how often they rewrite a frequently updated value in full.
     static let passMilliseconds: UInt64 = 3_600_000
     /// The pause after a failure at the smallest step size.
     private static let retryMilliseconds: UInt64 = 60_000

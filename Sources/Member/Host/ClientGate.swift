@@ -14,7 +14,7 @@ package struct ClientGate {
         case readable
         /// The member table has this member's name and client URLs (K9).
         ///
-        /// Only then do membership changes count it as started, so a script that waits for it can safely add the next.
+        /// Only then does this member count as started, so a script that sees it serve can safely add the next member.
         case published
         /// A peer may have newer data, so the local state is served only after a quorum confirms it.
         case contested

@@ -1,7 +1,7 @@
 // LeaseClock.swift: tracks when each lease expires, by the leader's monotonic clock.
 // Belongs here: deadlines and their order. Never here: stored leases (Storage), revoking (Replica).
-// Source: Rules.md L1, L3-L7, L11. Invariant: each lease has at least one heap entry at or before
-// its deadline, so none is missed; an outdated entry is pushed again when it reaches the top.
+// Source: Rules.md L1, L3-L7, L11. Invariant: each lease whose deadline has not passed has a heap entry at or before
+// that deadline, so none is missed; an outdated entry is pushed again when it reaches the top.
 
 internal import Etcd
 internal import Raft
@@ -34,7 +34,7 @@ package struct Lease: Equatable, Sendable {
     /// The granted TTL in seconds.
     let timeToLive: Int64
     var deadline: Tick
-    /// The remaining TTL in seconds as last persisted; below `timeToLive` only after a checkpoint, which persists it.
+    /// The remaining TTL in seconds as last persisted; below `timeToLive` only after a lease checkpoint.
     var checkpointed: Int64
     /// The last log entry that persisted the lease; the lease must not be relied on until that entry commits.
     var entry: LogIndex = .zero
@@ -164,7 +164,7 @@ struct LeaseClock: Sendable {
         shared.put(lease.id, timeToLive: lease.timeToLive, deadline: lease.deadline)
     }
 
-    /// When to check for expired leases next; nil if there are none.
+    /// When to check for expired leases next; nil if the heap is empty.
     var nextDeadline: Tick? { heap.first?.deadline }
 
     /// Returns up to `limit` expired leases, earliest first; they stay registered until `remove`.

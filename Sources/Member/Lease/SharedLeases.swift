@@ -1,12 +1,12 @@
 // SharedLeases.swift: leases that event loops may renew directly, without a request to the replica.
 // Belongs here: renewal. Never here: expiry, and when a deadline applies (LeaseClock.swift).
-// Source: Rules.md L3. Only a sole voter shares leases, because no other member can revoke them meanwhile.
+// Source: Rules.md L3. Only a sole voter shares leases, because no other member can become leader and revoke them.
 //
 //   renewed through the replica --> shared --(revoked, expired, persisted, leadership lost)--> removed
 //
 // Invariants: a shared lease is committed and not revoked. `remove` returns the deadline in the same atomic step, so
-// the replica misses no acknowledged renewal and never expires a lease early. Event loops do not renew a lease past its
-// deadline; only the replica decides about it then.
+// the replica misses no acknowledged renewal and never expires a lease early. Once a lease's deadline has passed, event
+// loops leave its keepalives to the replica.
 
 internal import Storage
 
