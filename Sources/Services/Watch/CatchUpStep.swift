@@ -28,7 +28,7 @@ final class CatchUpStep {
     /// The first revision that the step did not cover.
     private(set) var nextRevision: Int64
     private(set) var changesRead = 0
-    /// The last revision that matched a watch; only it can exceed the size limits, because the step ends after it.
+    /// The latest revision that matched a watch; a revision that exceeds the size limits ends the step.
     private var matchedRevision: Int64 = -1
     /// The index in `events` at which `matchedRevision` starts.
     private var matchedStart: Int32 = 0
@@ -172,8 +172,8 @@ final class CatchUpStep {
         }
         guard !recipients.isEmpty else { return }
         if heldBytes > bytesMax, matchedRevision == revision {
-            // This revision alone exceeds the step's memory limit. A watch that already matched some of its events gets
-            // it streamed by a `RevisionTransfer`. The other recipients wait for a later step.
+            // This revision alone exceeds the step's memory limit. If a watch already matched some of its events, a
+            // `RevisionTransfer` streams the revision to that watch. The other recipients wait for a later step.
             for watcher in recipients {
                 if !watcher.pending.isEmpty {
                     (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)

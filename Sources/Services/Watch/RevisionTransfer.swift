@@ -40,7 +40,9 @@ final class RevisionTransfer {
         (isMeasured, position) = (true, PackedRevision(main: revision))
     }
 
-    /// The next events: as many as fit into `bytesMax`, or a single larger one; may be empty before `isRead` is true.
+    /// The next events: as many as fit into `bytesMax`, or a single larger one.
+    ///
+    /// An empty result does not mean the end, because a call's work is limited; check `isRead`.
     func nextEvents(_ reader: KeyReader, bytesMax: Int) throws(StorageError) -> [EncodedEvent] {
         var events: [EncodedEvent] = []
         var byteCount = 0

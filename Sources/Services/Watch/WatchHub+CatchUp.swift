@@ -3,10 +3,10 @@
 // live delivery (WatchHub.swift). Source: Rules.md W4, W6, W10, W19.
 //
 // A "step" is one bounded scan of the history, which the watches that are behind share, as in etcd. It normally starts
-// at the watch furthest behind, and the others join when it reaches their revisions. An "out-of-turn" step starts at
+// at the watch furthest behind, and the others join when it reaches their revisions. A step "in queue order" starts at
 // the longest-waiting watch instead, so that one watch far behind cannot starve the rest.
-// A step's events are kept until every watch has received them, because one revision may exceed what a turn can send or
-// a stream can buffer. A very large revision is read over several turns, and is sent only once it is complete.
+// One revision may exceed what a turn can send or a stream can buffer, so a step can keep its events for watches that
+// have to wait. A revision with very many changes is read over several turns, and is sent only once it is complete.
 
 internal import Calls
 internal import Etcd
@@ -51,7 +51,7 @@ extension WatchHub {
             max(wanted, WatchLimits.catchUpWatchesMin), WatchLimits.catchUpWatchesMax)
     }
 
-    /// Runs a step for one turn, and updates the budget for out-of-turn steps.
+    /// Runs a step for one turn, and updates the budget for steps in queue order.
     private func read(_ step: CatchUpStep) {
         let before = step.changesRead
         catchUp(step)

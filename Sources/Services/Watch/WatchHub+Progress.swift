@@ -10,8 +10,8 @@ extension WatchHub {
     /// Responds to a progress request once all watches of the stream have reached the newest revision (W15, W16).
     ///
     /// etcd responds at once if the watches have caught up, and otherwise never. Here the request waits instead: even a
-    /// new watch lags until this loop receives the newest events, and the client may not ask again. Kubernetes depends
-    /// on the response: before each list, it reads the newest revision and waits for progress to reach it.
+    /// new watch lags until this loop receives the newest events, and the client might not ask again. Kubernetes
+    /// depends on the response: before each list, it reads the newest revision and waits for progress to reach it.
     func progress(on stream: WatchStream) throws(StorageError) {
         let newest = max(try store.state().revision, delivered ?? 0)
         guard stream.watchers.count > Self.immediateProgressWatchesMax else {

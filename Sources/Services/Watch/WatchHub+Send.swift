@@ -73,7 +73,7 @@ extension WatchHub {
         }
     }
 
-    /// Whether there is memory to send events; if not, the watch reads them from the store later.
+    /// Whether there is memory to send `byteCount` bytes of events to a watch; records a shortage if not.
     func admits(_ byteCount: Int, charged: Int = 0, for watcher: Watcher) -> Bool {
         var isAdmitted = memory.admits(response: byteCount, charged: charged)
         #if SIMULATION
@@ -128,7 +128,7 @@ extension WatchHub {
         let wasBelowMinimum = turnBytes <= limits.turnBytesMin
         turnBytes += max(byteCount, WatchLimits.responseBytesMin)
         unreadBytes += byteCount
-        // Schedule a reset of `turnBytes` only when it crosses `turnBytesMin`, which spares most turns that work.
+        // Reset `turnBytes` only after it crosses `turnBytesMin`, so that most turns need not schedule a reset.
         guard wasBelowMinimum, turnBytes > limits.turnBytesMin else { return }
         // `step` runs after the loop has polled its connections; a task from `later` could run before that.
         environment.step { [self] in turnBytes = 0 }
@@ -140,7 +140,7 @@ extension WatchHub {
         return turnBytes > limits.turnBytesMax || hasTooMuchUnread()
     }
 
-    /// Whether clients have so much unread data that catching up has to be throttled.
+    /// Whether clients have so much unread data that sending has to be throttled.
     func hasTooMuchUnread() -> Bool {
         guard unreadBytes > limits.unreadBytesMax else { return false }
         unreadBytes = streams.reduce(0) { $0 + $1.call.bufferedBytes }
@@ -193,7 +193,7 @@ private struct BatchEncoder {
             }
             return true
         } catch {
-            // No need to report the error: the watch falls behind, and catching up will hit and report it again.
+            // No need to report the error: the watch falls behind, and catch-up reports it if the read fails again.
             hasStoppedReading = true
             return false
         }

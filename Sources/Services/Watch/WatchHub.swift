@@ -4,10 +4,10 @@
 // A "live" watch gets its events as the replica delivers them. A watch that is "behind" reads them from the store, in
 // bounded scans called catch-up steps.
 //
-//   behind --(has reached `delivered`)--------------> live
-//   live ----(stream congested, or events skipped)--> behind
+//   behind --(has reached `delivered`)-----------------------------> live
+//   live ----(stream congested, limit reached, or events skipped)--> behind
 //
-// A new watch is behind if it starts in the past, and otherwise live.
+// A new watch is live if `delivered` is known and the watch starts after it; otherwise it is behind.
 //
 // Invariants: `delivered` is the last revision whose events this loop has received; a live watch has been sent every
 // event up to `delivered`; a watch that is behind has been sent every event before its `nextRevision`.
@@ -41,9 +41,9 @@ package final class WatchHub {
     var pausedStep: CatchUpStep?
     /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
-    /// How many changes catch-up may still read in queue order.
+    /// How many changes may still be read by steps in queue order, which start at the longest-waiting watch.
     ///
-    /// Catch-up normally starts at the lowest revision that any watch needs, which alone could starve the others.
+    /// Other steps start at the watch furthest behind; if all did, that watch could starve the rest.
     var queueOrderBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
@@ -51,9 +51,9 @@ package final class WatchHub {
     var isRetryScheduled = false
     /// How often `sweep` has cleaned up after canceled watches.
     private(set) var sweepCount = 0
-    /// Event bytes sent since the last reset, which happens at the end of a turn once they exceed `turnBytesMin`.
+    /// Event bytes sent since the last reset; the count is reset after a turn in which it passes `turnBytesMin`.
     var turnBytes = 0
-    /// An upper bound on the bytes that clients have yet to read: the last measured total, plus the bytes sent since.
+    /// An estimate of the bytes that clients have yet to read: the last measured total, plus the events sent since.
     var unreadBytes = 0
     /// Whether the last step of catching up left events unsent for lack of memory.
     var isWaitingForMemory = false
@@ -227,7 +227,7 @@ package final class WatchHub {
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
-                // Above the limit of matches, the watch falls behind. That saves nothing if no other watch has matched.
+                // At the limit of matches, the watch falls behind, unless all matches so far are its own.
                 guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
                     matchCount -= watcher.pending.count
                     return excess.append(watcher)
@@ -411,7 +411,7 @@ package final class WatchHub {
             isCatchUpScheduled = false
             advanceCatchUp()
         }
-        // Continuing a paused step sends nothing, so it needs no throttling.
+        // A paused step sends nothing until it finishes, so continuing it is not throttled.
         let isOnlyReading = pausedStep != nil && undeliveredStep == nil
         // Throttle with a timer. Waiting until clients have read their data would let slow ones block all the others.
         if !isOnlyReading, hasTooMuchUnread() {

@@ -28,7 +28,7 @@ enum WatchLimits {
     static let catchUpWatchesMin = 256
     /// The event bytes that a step may keep for slow clients; a larger step drops their events and reads them again.
     static let catchUpKeptBytesMax = 16 << 20
-    /// How many changes are read for the watch furthest behind for each one read for the longest-waiting watch.
+    /// Normal steps must read this many changes to let steps that start at the longest-waiting watch read one.
     static let catchUpReadsPerQueueOrderRead = 4
     /// The delay before an event loop retries a subscription to events that the replica has refused.
     static let subscribeRetryMilliseconds: UInt64 = 20
@@ -55,12 +55,12 @@ enum WatchLimits {
 struct WatchLoopLimits {
     /// The event bytes that one turn may buffer; sockets are written only after the turn.
     var turnBytesMax = 64 << 20
-    /// The bytes per turn that are always sent, so that slow clients do not delay ordinary events.
+    /// The bytes per turn that are never throttled, so that slow clients do not delay ordinary events.
     var turnBytesMin: Int { turnBytesMax / 32 }
     /// The total of unread bytes above which sending is throttled.
     ///
-    /// Must be at least the level at which the transport starts canceling slow clients. Otherwise slow clients would
-    /// never be canceled, and would throttle all others permanently. At twice that level it cancels fast clients too.
+    /// Must be at least `LoopLimits.outputBytesMax`, above which the transport cancels slow clients. Otherwise slow
+    /// clients would never be canceled, and would throttle all others permanently.
     var unreadBytesMax = 256 << 20
     /// The maximum bytes of encoded events in one step or batch; a larger revision is streamed to each watch instead.
     var stepBytesMax = 16 << 20

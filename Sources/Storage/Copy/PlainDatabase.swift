@@ -74,7 +74,9 @@ final class PlainDatabase {
         pageCount = max(storedCount, tree.slotCount > 0 ? map.page(ofSlot: tree.slotCount - 1) : 0)
     }
 
-    /// Generates up to `limit` pages, and returns their number, 0 at the end; `output` may lag by one `group`.
+    /// Generates up to `limit` pages, and returns their number, 0 at the end.
+    ///
+    /// If values are decoded, the pages are appended to `output` only when their `group` is complete.
     func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
         guard let pageCount else { preconditionFailure("a copy was read before it was measured") }
         var count = 0

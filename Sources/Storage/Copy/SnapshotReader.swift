@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Reads a pinned state; confined to one thread at a time, except for `isTooOld` and `revokePin`.
 ///
-/// While the state is pinned, the store keeps its versions of the pages that change. The pin lasts as long as the
+/// When a page changes, the store keeps the version that belongs to the pinned state. The pin lasts as long as this
 /// object, unless it is revoked.
 public final class SnapshotReader {
     private let store: PageStore
@@ -58,7 +58,7 @@ public final class SnapshotReader {
         UInt64(plain?.database.pageCount ?? state.pageCount) << PageLimits.pageShift
     }
 
-    /// The bytes of old page versions in memory above which the pin should be revoked.
+    /// The bytes of page versions in memory above which the pin should be revoked.
     public var pinnedBytesMax: Int { store.pinnedBytesMax }
 
     /// Whether a checkpoint has passed the pinned state, and page versions in memory exceed `overlayBytesMax`.
@@ -68,8 +68,8 @@ public final class SnapshotReader {
 
     /// Unpins the state from any thread, even if the reading thread is busy elsewhere or never returns.
     ///
-    /// Every later `read` throws.
-    /// - Returns: false if the state was already unpinned, or if a read is in progress, in which case try again.
+    /// After this succeeds, every `read` throws.
+    /// - Returns: false if the state was already unpinned, or if a read is in progress; try again after that read.
     public func revokePin() -> Bool {
         store.revokePin(slot)
     }
@@ -120,8 +120,8 @@ extension PageStore {
 
     /// Pins the committed state to read all of its pages; callable from any thread.
     ///
-    /// Reads bypass the cache and hold buffers only during a call, so a slow reader only costs the memory of the pages
-    /// that change meanwhile.
+    /// Reads add nothing to the cache and hold buffers only during a call, so a slow reader costs only the memory of
+    /// the pages that change while it is open.
     /// - Throws: `recovering` before recovery is complete, `queueFull` if there are too many readers.
     public func openSnapshot() throws(StorageError) -> SnapshotReader {
         let (slot, state) = try pinForCopy()
