@@ -12,7 +12,7 @@ package final class LoopCounts: Sendable {
     package let slowWatchers = Atomic<Int>(0)
     /// Events written to connections.
     package let eventsSent = Atomic<Int>(0)
-    /// Read index requests that got no response; `slowReadIndexes` counts these and also the late responses.
+    /// Read index requests that failed or timed out; `slowReadIndexes` counts the timeouts and the late responses.
     package let failedReadIndexes = Atomic<Int>(0)
     package let slowReadIndexes = Atomic<Int>(0)
     /// Operations on keys, including those inside transactions.

@@ -41,8 +41,8 @@ package struct CheckpointPace {
 
     /// Whether a checkpoint is needed before the next periodic check.
     ///
-    /// A checkpoint is due if many pages have changed, or if the overlay has grown large. The second can happen with
-    /// few changed pages: while a reader pins an old state, all their versions stay in memory until the next
+    /// A checkpoint is due if many pages have changed, or if the overlay has grown large. Even a few pages can fill the
+    /// overlay: while a reader pins an old state, every version of a changed page stays in memory until the next
     /// checkpoint.
     ///
     /// - Parameter pinnedBytes: the size of the page versions that the last checkpoint could not free.
@@ -55,10 +55,10 @@ package struct CheckpointPace {
 
     /// Runs the periodic check; returns true if a checkpoint is due.
     ///
-    /// Checkpoints are suspended while a snapshot is fetched (`PageStore.holdCheckpoints`), so the log grows. This
-    /// check resumes them before the log fills the disk, because the transfer may be slow, or the restart that installs
-    /// the snapshot may be blocked by an unreadable certificate. Startup discards the snapshot if the database is then
-    /// newer.
+    /// Checkpoints are suspended while a corrupt database is repaired from a peer (`PageStore.holdCheckpoints`), so the
+    /// log grows. That can last long: the transfer may be slow, or an unreadable certificate may block the restart that
+    /// installs the snapshot. This check therefore resumes checkpoints before the log fills the disk. If one of them
+    /// makes the database newer than the snapshot, startup discards the snapshot.
     /// - Parameters:
     ///   - trend: the write load since the last checkpoint; this check adds a sample.
     ///   - space: the last known state of free disk space.

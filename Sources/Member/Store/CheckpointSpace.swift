@@ -9,7 +9,7 @@ internal import Storage
 /// A *check* is the periodic test whether a checkpoint is due, once per second. An *intent* is the log record that a
 /// checkpoint writes first, naming the pages that it will overwrite.
 struct CheckpointSpace {
-    /// The disk is full or nearly full, so every check writes a checkpoint to free log space.
+    /// The disk is full or nearly full, so a checkpoint is due at every check, to free log space.
     private(set) var isFull = false
     /// Space is low, so log retained for lagging members is released before any write is rejected.
     private(set) var isLow = false
@@ -30,7 +30,7 @@ struct CheckpointSpace {
     private static let pauseChecksMax = 256
     /// Space counts as low unless this many more log segments fit on the disk, in addition to the database's needs.
     ///
-    /// Two segments are usually 128 MiB, which is how much may be written before released log is actually deleted.
+    /// This margin, usually 128 MiB, is for the writes that arrive before the released log is actually deleted.
     private static let segmentsLeftMin = 2
 
     init(retainedBytes: Int) {

@@ -98,7 +98,7 @@ package final class CheckpointWork: @unchecked Sendable {
 
     package func handle(_ event: ReplicaEvent) {
         switch event {
-        // Checkpoints free log space, so every check writes one while the disk is full.
+        // Checkpoints free log space, so one is due at every check while the disk is full.
         case .diskFull(let isFull): setDiskFull(isFull)
         // A single-node cluster has no lagging members to retain log for.
         case .membersChanged(let rows, _): withSpace { $0.isSingleNode = rows.count == 1 }
@@ -114,12 +114,11 @@ package final class CheckpointWork: @unchecked Sendable {
     /// Records that the log has failed permanently, so a pending intent will never be saved.
     func logFailed() { withShared { $0.hasLogFailed = true } }
 
-    /// Whether the worker should be woken after a log write.
+    /// Whether the worker should be woken; tested after each log write, and when writes wait for a checkpoint.
     var needsWakeup: Bool {
         let (awaited, pinnedBytes) = withShared { ($0.awaited, $0.pinnedBytes) }
         return switch awaited {
         case .nothing: false
-        // Pages change only when entries are logged, so testing after each log write needs no polling.
         case .pages: pace.isDue(for: pages, pinnedBytes: pinnedBytes)
         case .intent: true
         }

@@ -109,7 +109,7 @@ package struct OpenedStore {
 
     /// Applies the entries that are not known to be committed; returns their number.
     ///
-    /// Only for offline commands on the sole surviving member.
+    /// Only for a stopped member: the cluster may have discarded these entries.
     package func applyUncommitted() throws(StorageError) -> Int {
         var parts = BatchParts()
         for entry in entries { try Self.publish(entry, &parts, on: pages) }
@@ -118,7 +118,7 @@ package struct OpenedStore {
 
     /// Replays committed entries, stopping early if the database is corrupt.
     ///
-    /// After such a stop, the running member fetches intact pages from a peer, or exits if there are none
+    /// After such a stop, the running member fetches intact pages from a peer; a single-node cluster exits instead
     /// (`Replica.applyUnlessCorrupt`).
     /// - Returns: whether replay reached `last`. If the last batch lacks some of its entries, it is not applied here.
     private static func redo(
@@ -131,7 +131,7 @@ package struct OpenedStore {
                 do throws(StorageError) {
                     try publish(Entry(entry), &parts, on: pages)
                 } catch {
-                    // Corruption is fatal until an interrupted checkpoint is redone, or its torn pages would be served.
+                    // Corruption is fatal while a checkpoint is being redone: its torn pages must not be served.
                     guard Corruption(error) != nil, !pages.isRecovering else { throw error }
                     pages.discard(after: pages.committedState.index)
                     return false
@@ -172,7 +172,7 @@ package struct OpenedStore {
         return part
     }
 
-    /// The maximum size of the entries held in memory at once during replay.
+    /// About how many bytes of entries are read from the log at a time.
     private static let partBytesMax = 4 << 20
 
     /// Creates the `RaftNode` from the recovered log.
@@ -180,7 +180,7 @@ package struct OpenedStore {
         _ settings: ReplicaSettings, preVote: Bool = true
     ) throws(StorageError) -> RaftNode {
         try checkCluster(settings.identity)
-        // `db.meta` has two slots. If one is unreadable, the first checkpoint would fail on it, minutes from now.
+        // `db.meta` has two slots. Rewrite an unreadable one now, before the store advances from the loaded state.
         try pages.rewriteUnreadableSlot()
         let own = settings.identity.member
         var restored = Restored(membership: try membership(settings.initialMembers))
@@ -202,8 +202,8 @@ package struct OpenedStore {
             ReplicaSettings.ticksPerHeartbeat + 1,
             Int(settings.electionTimeoutMilliseconds / settings.tickMilliseconds))
         configuration.electionJitterTicks = configuration.electionTimeoutTicks
-        // The fast failover threshold has a fixed default minimum, however short the heartbeat interval is, because
-        // executing one batch can delay the leader's heartbeats for part of that time.
+        // Executing a batch can delay the leader's heartbeats, so by default the fast failover threshold has a fixed
+        // minimum, however short the heartbeat interval is.
         let given = Int(settings.failoverTimeoutMilliseconds)
         let threshold = given > 0 ? given : ReplicaSettings.failoverMillisecondsMin
         let suspicion = max(
@@ -241,7 +241,7 @@ package struct OpenedStore {
 
     /// Returns the applied membership from the member table, or `initialMembers` if the database is empty.
     ///
-    /// If the table is corrupt the membership is empty: the member receives messages but does not vote until repaired.
+    /// If the table is corrupt, the membership is empty: the member can vote, but cannot campaign.
     private func membership(_ initialMembers: [MemberRow]) throws(StorageError) -> Membership {
         guard pages.committedState.pageCount > 0 else { return Membership(initialMembers) }
         do throws(StorageError) {

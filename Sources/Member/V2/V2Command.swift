@@ -38,7 +38,7 @@ package struct V2Command: WireMessage, Hashable {
     package var time: Int64 = 0
     /// The auth resource to change with the JSON in `value`; nil for a change of keys.
     ///
-    /// If set, `path` is empty. An older release, which ignores this field, then rejects it as a change of the root.
+    /// If set, `path` is empty, so an older release that ignores this field rejects the command as a write to the root.
     package private(set) var account: V2Account?
     /// The authenticated v2 user; nil for an anonymous client.
     package var login: V2Login?
@@ -241,7 +241,9 @@ package struct V2Response: WireMessage, Hashable {
 }
 
 extension V2Command {
-    /// The size of the command's strings after JSON escaping, up to six times their raw size; not exact up to 1 KiB.
+    /// The size of the command's strings after JSON escaping, which can be up to six times their raw size.
+    ///
+    /// Strings of at most 1 KiB in total are counted without escaping.
     package var escapedByteCount: Int {
         let count = path.count + value.count + previousValue.count
         guard count > 1 << 10 else { return count }

@@ -74,7 +74,7 @@ struct V2Clock {
             ? 0 : end - written.offset
     }
 
-    /// Starts from a persisted state without a leader's clock, for log replay.
+    /// Starts from a persisted state without a leader's clock, to replay etcd's log in a migration.
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
     /// Continues the clock of the previous executor, which was replaced when its last batch was discarded.

@@ -9,15 +9,15 @@ package enum V2Limits {
     /// A path must have fewer components than this, which bounds the recursion of listings.
     package static let depthMax = 512
     static let rowsPerRead = 256
-    /// The maximum size of a listing, which is built in one step that blocks all other work.
+    /// The maximum size of a listing, which is built in one step that blocks its event loop.
     package static let responseBytesMax = 64 << 20
     /// The maximum number of nodes removed from expired directories per batch.
     static let removalsPerExpiryMax = 1000
     /// The maximum number of nodes that expire per batch.
     static let expiriesPerBatchMax = 500
-    /// The bytes of values and events after which an expiry batch stops, because it must fit in one log entry.
+    /// The bytes of values and events after which an expiry stops, to keep its batch small.
     static let bytesPerExpiryMax = 1 << 20
-    /// How many nanoseconds the persisted expiry clock may lag; a leader change extends TTLs by up to this much.
+    /// How many nanoseconds the persisted expiry clock may lag; a leader change adds the lag to every TTL.
     package static let timeLagMax: Int64 = 5_000_000_000
     /// The latest allowed expiry, in Unix nanoseconds.
     ///

@@ -97,7 +97,8 @@ package struct V2Reader {
     /// The single-query fast path for reading a key.
     ///
     /// - Parameter isCurrent: called during the query; returns whether the cached v3 auth state is up to date.
-    /// - Returns: nil if the general path is needed: the key is missing, is a directory or has a TTL, or auth is on.
+    /// - Returns: nil if the general path is needed, for example because the key is missing, is a directory or has a
+    ///   TTL, v2 auth is on, or `isCurrent` returned false.
     package func fastPathResponse(
         at path: V2Path, _ isCurrent: () -> Bool
     ) throws(StorageError) -> V2Response? {
@@ -222,8 +223,8 @@ package struct V2Reader {
         let cleared = try storingV2 { () throws(StorageError) in
             let first = try tables.firstEvent()
             let last = if let first { first.index - 1 } else { try tables.state().firstIndex }
-            // Indexes up to `firstIndex` stand for etcd's internal changes, which no client sees. If only those are
-            // missing, report them as cleared only when etcd would, after `eventsMax` changes.
+            // Indexes up to `V2Limits.firstIndex` stand for etcd's internal changes, which have no events here. If no
+            // other events are missing, report these as cleared only when etcd would: after `eventsMax` changes.
             return last == V2Limits.firstIndex
                 ? max(0, try self.index() - V2Limits.eventsMax) : last
         }

@@ -65,7 +65,7 @@ extension V2Tree {
     /// 2000-01-01, in nanoseconds since 1970.
     private static let earliestExpiry: Int64 = 946_684_800_000_000_000
 
-    /// Replays etcd's creation of the auth root, which always exists here, by only advancing the index.
+    /// Replays etcd's creation of the auth root; that root always exists in this tree, so only the index advances.
     private func replayAuthRootCreation(_ command: V2Command) throws(V2Failure) {
         try storingV2 { () throws(StorageError) in
             guard command.operation == .create,
@@ -83,7 +83,7 @@ extension V2Tree {
         }
     }
 
-    /// Advances the tree's index (its counter of changes) for a change that is invisible to clients.
+    /// Advances the tree's index (its counter of changes) for a change that no watch reports.
     package func skipIndex() throws(StorageError) {
         let index = if let lastIndex { lastIndex + 1 } else { try reader.index() + 1 }
         lastIndex = index

@@ -56,7 +56,7 @@ extension V2Tree {
 
     private func put(_ requested: V2User, now: Tick) throws(V2Failure) -> V2Response {
         let former = try reader.user(requested.name)
-        // Treat the request as a create if it grants and revokes nothing, and either the user is new or it lists roles.
+        // A request that grants and revokes nothing is a create if it names a new user or lists roles.
         guard requested.isUpdate || former != nil && (requested.roles ?? []).isEmpty else {
             return try create(requested, exists: former != nil, now: now)
         }

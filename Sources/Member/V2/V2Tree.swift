@@ -320,7 +320,7 @@ package final class V2Tree {
         try remove(try matchingKey(change), change, .compareAndDelete)
     }
 
-    /// Rejects a delete that would remove more nodes than fit in one log entry.
+    /// Rejects a delete that would remove more than `removalsMax` nodes below a directory.
     private func refuseTooManyRemovals(below directory: Int64) throws(V2Failure) {
         var left = [directory]
         var count = 0
