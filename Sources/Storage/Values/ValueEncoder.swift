@@ -74,7 +74,7 @@ final class ValueEncoder {
             return 0
         }
         // A delta may take 1/`share` of the base's stored size, from 1/2 down to 1/16. The limit tightens as the base
-        // collects deltas: a key that changed often will likely change again, and a new base shrinks those deltas.
+        // collects deltas: a key that changed often will likely change again, and a new base shrinks its future deltas.
         let share = min(max((Int(former.deltaCount) + 1) / 2, 2), 16)
         return codec.delta(
             of: value, against: base.bytes, to: output, capacity: base.storedByteCount / share)

@@ -43,7 +43,7 @@ extension ValueReference {
         .corrupt(file: "db", offset: 0, reason: "an encoded value \(reason)")
     }
 
-    /// An SQL expression whose result `Statement.valueCount` turns into a length; it avoids reading plain values.
+    /// An SQL expression from which `Statement.valueByteCount` gets a value's length, without reading a plain value.
     static func sizeColumn(_ column: String) -> String {
         "CASE typeof(\(column)) WHEN 'text' THEN \(column) ELSE length(\(column)) END"
     }

@@ -49,7 +49,8 @@ struct LogQueue {
 
     /// The end offset of the largest frame that fits into `capacity` bytes of a segment; nil if nothing fits.
     ///
-    /// A frame ends between tickets. It may end within one only if not even the first fits and `splitting` is set.
+    /// A frame ends after a ticket's last record. If not even the first ticket fits, `splitting` lets the frame end
+    /// after an earlier record.
     func frameEnd(capacity: Int, splitting: Bool) -> Int? {
         var end = start
         for mark in marks[marksDone...] {

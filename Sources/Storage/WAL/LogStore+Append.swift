@@ -33,7 +33,7 @@ extension LogStore {
     /// Queues the removal of all entries after `index`, so that the caller can append replacements.
     ///
     /// - Parameter term: the term of the entry at `index`, which stays.
-    /// - Precondition: `index` is in the log, or is `firstIndex - 1`.
+    /// - Precondition: `index` is at least `firstIndex - 1`, and less than `lastIndex`.
     /// - Throws: the same errors as appending a hard state alone.
     public func truncate(after index: UInt64, term: UInt64) throws(StorageError) -> LogTicket {
         monitor.lock()
@@ -76,8 +76,10 @@ extension LogStore {
     ///
     /// Space is checked only after a preallocation or a write has found the disk full. The whole queue must then fit
     /// into the rest of the active segment, or into a preallocated spare. Each append is counted with its own frame
-    /// header and padding, the worst case, so the queue fits however the writer groups it. A failed write does not make
-    /// the check stricter, so work that the caller began before it learned of the failure can still be queued.
+    /// header and padding, the worst case, so the queue fits however the writer groups it.
+    ///
+    /// Unlike `space`, this check counts preallocated space even after a write into it has failed, so that work that
+    /// the caller began before it learned of the failure can still be queued.
     ///
     /// - Parameter reserve: bytes that must remain free afterward on a full disk; nil for essential records, which are
     ///   never refused for lack of space.

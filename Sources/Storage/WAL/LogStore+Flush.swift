@@ -3,7 +3,7 @@
 // A frame is a header plus records. Invariant: it is written only after the previous one is synced; see LogFrameHeader.
 
 extension LogStore {
-    /// Saves everything that was queued before this call.
+    /// Saves the queued records; if an earlier call left some unwritten, saves only those.
     ///
     /// Calls must not overlap. `LogWriter` calls this on its thread; a simulator may call it directly.
     ///
@@ -88,7 +88,7 @@ extension LogStore {
         return min((end + block - 1) / block * block, size) - end
     }
 
-    /// Chooses where the next frame ends in `outgoing`, and its segment file, starting a new one if the active is full.
+    /// Chooses where the next frame ends in `outgoing`, and its segment; rolls over if the active segment lacks space.
     private func planFrame() throws(StorageError) -> (end: Int, segment: LogSegment) {
         if let segment = withLock({ segments.active }),
             let end = outgoing.frameEnd(capacity: segment.size - segment.end, splitting: false)

@@ -1,6 +1,6 @@
 // LogStore+Housekeeping.swift: preallocates segment files ("spares"), and recycles or deletes released ones.
 // Belongs here: creating, recycling, removing files. Never here: frames (LogStore+Flush.swift).
-// Invariant: files are added and removed durably, one at a time, oldest first, so sequence numbers have no gaps.
+// Invariant: sequence numbers have no gaps; files are added and removed durably, one at a time, and only at the ends.
 
 extension LogStore {
     /// Releases every segment that holds only entries up to `index`.
@@ -144,8 +144,9 @@ extension LogStore {
 
     /// Creates a spare by zero-filling a temporary file and renaming it; `housekeeping` is held.
     ///
-    /// Really writing the zeros, rather than only reserving the space, makes later syncs a third cheaper and keeps them
-    /// from running out of space. Where syncs cost nothing, as on an in-memory file system, the space is only reserved.
+    /// Compared with only reserving the space, writing the zeros makes later syncs a third cheaper, and keeps those
+    /// syncs from running out of space. Where syncs cost nothing, as on an in-memory file system, the space is only
+    /// reserved.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"

@@ -23,8 +23,8 @@ extension LogStore {
     /// The caller must hold the data directory's lock. On return, everything that was recovered is durable.
     ///
     /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment that holds no
-    ///   entries after that index is discarded, along with all earlier segments.
-    /// - Throws: `.corrupt` for any other corruption that a crash cannot explain; the log is then left unchanged.
+    ///   entries after that index is discarded, along with all earlier segments. The newest segment in use never is.
+    /// - Throws: `.corrupt` for any other corruption that a crash cannot explain; a corrupt segment is left unchanged.
     public static func open(
         disk: any Disk, directory: String, options: LogOptions, checkpointed: UInt64 = 0
     ) throws(StorageError) -> (store: LogStore, recovered: RecoveredLog) {

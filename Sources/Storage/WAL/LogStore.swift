@@ -8,12 +8,12 @@
 /// An intent lists the pages that a checkpoint is about to overwrite.
 ///
 /// Three roles share the log, on separate threads or on a single one:
-/// - the caller (the replica loop) calls `append`, `truncate`, `reset` and `release`, which never wait for the disk,
-///   and reads entries;
+/// - callers (mainly the replica loop) call `append`, `truncate`, `reset` and `release`, which never wait for the disk,
+///   and read entries;
 /// - one writer calls `flush`, which writes the queued records to a segment file as a frame, with one header and sync;
 /// - one housekeeper calls `housekeep`, which preallocates segments ("spares") and reclaims those no longer needed.
 ///
-/// After a non-transient disk error the log fails permanently, and every later call throws that error.
+/// After a non-transient disk error the log fails permanently, and every later read or write throws that error.
 public final class LogStore: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var that does not name another owner.
     let disk: any Disk
@@ -48,7 +48,7 @@ public final class LogStore: @unchecked Sendable {
 
     /// Records being written; owned by the writer, not guarded by `monitor`.
     var outgoing = LogQueue()
-    /// Detects concurrent calls of `flush`.
+    /// Detects concurrent calls of `flush`; owned by the writer.
     var isFlushing = false
 
     init(
