@@ -66,7 +66,7 @@ struct BackgroundWork {
     /// Revisions per compaction step; halved after a failed step, and reset when the compaction finishes.
     private(set) var stepLimit: Int
     private let stepLimitMax: Int
-    /// Caps a new leader's step size, starting small and doubling, because a large step may have crashed the old one.
+    /// Caps a new leader's step size, because a large step may have crashed the last leader; doubles with each step.
     private var warmUpLimit = Int.max
     private let sleepMilliseconds: UInt64
     private let checkpointTTLMin: Int64
@@ -157,7 +157,7 @@ struct BackgroundWork {
         if corruptAlarm == .none { corruptAlarm = .due }
     }
 
-    /// Called at the end of a turn; if the turn ran a step, postpones the next step by the turn's duration.
+    /// Called at the end of a turn; if the turn ran a step, postpones the next step by at least the turn's duration.
     ///
     /// The pause was scheduled from the start of the turn. Without this correction, a step that takes as long as the
     /// pause would be followed by the next at once, and delay all clients.
@@ -179,7 +179,7 @@ struct BackgroundWork {
             .map { max($0, pausedUntil) }
     }
 
-    /// When work is next due, not counting lease expiry.
+    /// When work is next due, not counting the expiry of leases and logins, or `nextRewrite`.
     var nextWake: Tick? {
         guard isLeading else { return nil }
         var wake = EarliestDeadline()
@@ -199,7 +199,7 @@ struct BackgroundWork {
     ) -> DueWork {
         var due = DueWork(takenFrom: self)
         guard now >= pausedUntil else { return due }
-        // While the store is corrupt, nothing may be deleted, even by background work (M4).
+        // While the store is corrupt, no key or revision may be deleted, even by background work (M4).
         let isCorrupt = executor.isCorrupt || corruptAlarm == .due
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
@@ -339,7 +339,7 @@ struct BackgroundWork {
         output.note(.compacting)
     }
 
-    /// Revokes leases up to the batch's limit on key changes; the remaining leases are due again immediately.
+    /// Revokes leases until a limit on key changes, bytes or time is reached; the rest are due again immediately.
     private mutating func expire(
         _ expired: [Int64], on executor: Executor, output: any ReplicaOutput
     ) throws(RequestFailure) {

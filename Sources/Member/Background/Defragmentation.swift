@@ -17,7 +17,7 @@ struct Defragmentation {
 
     /// When to run the next step or check whether a pass is needed; nil for never.
     var nextStep: Tick?
-    /// Whether an operator has requested a pass, regardless of free space.
+    /// Whether an operator has requested a pass, which then need not wait until the store is near its quota.
     var isRequested = false
     /// Rows that compaction has removed since the last pass began.
     var removedCount = 0
@@ -26,9 +26,9 @@ struct Defragmentation {
     private var pass: Defragmenter.Pass?
     /// Under the quota alarm, a pass begins once 1 in this many rows has been removed.
     ///
-    /// The threshold is low because freeing a tenth of the pages clears the alarm, and a few large rows may do that. It
-    /// is more than one row because Kubernetes API servers remove a row or two every five minutes, even under the
-    /// alarm.
+    /// The share is small because removing a few large rows may free a tenth of the pages, which clears the alarm. But
+    /// not every removal should start a pass: Kubernetes API servers remove a row or two every five minutes, even under
+    /// the alarm.
     private static let removedRowsDivisorUnderAlarm = 100
 
     /// Runs one step of the current pass, or starts a pass if one is due; the limits are those of `Defragmenter`.

@@ -4,7 +4,7 @@
 
 /// The leader's backoff state after failed batches of lease expiries.
 struct ExpiryBackoff {
-    /// The most keys that one step (one revision) of an expiry may delete; nil unless a batch of expiries has failed.
+    /// The most key changes in one step (one revision) of an expiry; nil unless a batch of expiries has failed.
     private(set) var stepMax: Int?
     /// Leases with a key that is too large to delete, which are tried again at `retryTime`.
     private var postponed: [Int64] = []

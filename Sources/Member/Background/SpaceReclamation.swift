@@ -31,7 +31,7 @@ struct SpaceReclamation {
     {
         let space = executor.compactor.space
         let (pages, free) = (try space.pages(), try space.freePages())
-        // Keep fewer free pages near the quota: operators' alerts compare it with the file size, free pages included.
+        // Keep fewer free pages near the quota: operators' alerts go by the file size, which includes free pages.
         let bytesMax = executor.settings.quotaBytes.map(QuotaThresholds.low) ?? .max
         let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
         let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor

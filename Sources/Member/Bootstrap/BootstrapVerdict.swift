@@ -42,11 +42,11 @@ package enum BootstrapVerdict: Equatable {
     /// Whether an initial member without data may vote, given the verdicts of the other initial members.
     ///
     /// The danger is a member that took part earlier and then lost its disk: it would vote without the entries that it
-    /// acknowledged. So it may vote only if a quorum that includes it is bootstrapping, or if all peers respond and
-    /// none runs the cluster. Once the cluster runs, only the leader can admit it.
+    /// acknowledged. So if any peer runs the cluster, only the leader can admit this member. Otherwise a quorum that
+    /// includes this member must be bootstrapping, or all peers must respond.
     ///
-    /// The caller must have probed all peers, because only some may know that this member took part: until its client
-    /// URLs are in the member table, only the peers that it voted for, followed or led know that.
+    /// The caller must have probed all peers. Until this member's client URLs are in the member table, only the peers
+    /// that it voted for, followed or led know that it took part.
     ///
     /// Undecided peers count only if all peers respond, because an unresponsive peer may have committed entries with
     /// this member before its disk was lost. A running peer that is not the leader leaves the same doubt. A leader does
@@ -54,7 +54,7 @@ package enum BootstrapVerdict: Equatable {
     ///
     /// - Parameters:
     ///   - verdicts: one for each other initial member; none may be a refusal.
-    ///   - needsAll: whether every initial member must respond unless the cluster already exists.
+    ///   - needsAll: whether all peers must respond, even if a quorum is bootstrapping; the leader can still admit.
     package static func allowsVoting(_ verdicts: [BootstrapVerdict], needsAll: Bool = false) -> Bool
     {
         if verdicts.contains(.admits) { return true }

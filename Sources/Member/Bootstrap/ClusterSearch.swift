@@ -1,5 +1,5 @@
 // ClusterSearch.swift: the state of a member without data, started with --martlet-members, until it has a cluster.
-// Belongs here: its responses, which members it asks to join, persisting a bootstrap request. Never here: timing and
+// Belongs here: its responses, where it sends its join request, persisting a bootstrap request. Never here: timing and
 // connections (AutomaticJoin.swift), which request it accepts (BootstrapParticipant.swift), adding members
 // (Executor+Joining.swift).
 // An empty directory can mean a first start or a lost disk, so the member never bootstraps on its own.
@@ -16,7 +16,7 @@ package struct ClusterSearch: Sendable {
     /// The error from persisting a bootstrap request; once it is set, all requests are refused.
     package private(set) var failure: StorageError?
 
-    /// Returns nil if the directory has an identity or data, unless the member was removed from its cluster.
+    /// Returns nil if the directory has an identity or data; those of a removed member do not count.
     ///
     /// Startup refuses a directory that has data but no identity.
     ///
@@ -133,7 +133,7 @@ package struct ClusterSearch: Sendable {
     /// The result of a join request.
     package enum JoinOutcome: Equatable, Sendable {
         case joined(StoredIdentity)
-        /// The cluster already has its desired replica count, so every other member would refuse too.
+        /// The cluster has reached its desired or its maximum size, so every other member would refuse too.
         case full
         /// The member that was asked refused or failed, but asking another member may succeed.
         case refused(String)
@@ -157,7 +157,7 @@ package struct ClusterSearch: Sendable {
 
     /// Ends the search after joining a running cluster; later bootstrap requests are refused.
     ///
-    /// A bootstrap request accepted in the meantime is harmless: its initial members cannot start without this member.
+    /// A bootstrap request accepted during the join is harmless: its initial members cannot start without this member.
     ///
     /// - Returns: the data directory, now for the caller's exclusive use, because initializing it may take seconds.
     package mutating func end() -> DataDirectory {

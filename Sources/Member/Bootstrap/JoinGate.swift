@@ -2,8 +2,8 @@
 // Belongs here: challenges and proofs. Never here: certificates (Transport), executing the requests.
 //
 // Peers without TLS share a secret, which is never sent: the requester gets a challenge and returns an HMAC of the
-// challenge and its request. A captured request can be replayed until the challenge expires, which is harmless because
-// the requests are idempotent.
+// challenge and its request. A captured request can be replayed until the challenge expires. The requests are
+// idempotent, but a replayed resize can override a later one.
 
 package import Etcd
 

@@ -31,9 +31,9 @@ package enum LeavingStep: Equatable, Sendable {
         }
         let membership = DesiredMembership(
             members: response.members.map(MemberRow.init), declared: .anyNumber)
-        // The cluster ignored the count. Either the StatefulSet does not match, or the stored count has a later
-        // version, as after Kubernetes is restored from a backup. In the second case the leader will read the count
-        // itself.
+        // The cluster ignored the count. Either not all members are pods of the StatefulSet, or the stored count has a
+        // later version, as after Kubernetes is restored from a backup. In the second case the leader will read the
+        // count from Kubernetes.
         self =
             membership.matches(statefulSet: request.statefulSet)
             ? .wait("the leader has not read the replica count yet")

@@ -1,8 +1,8 @@
 // CloneCheck.swift: decides whether a process that connects with a member's ID is that member or a clone of it.
 // Belongs here: the decision and its error message. Never here: the member list (PeerDirectory.swift).
-// Why: a clone, a process on a copy of a member's data, would cast a second vote if it got messages. Merely admitting
-// it replaces the real member's connection. Members dial only the URLs in their member tables, so a clone that runs
-// elsewhere gives itself away: its hello (the handshake) says that no peer has connected to it.
+// Why: a clone (a process that runs on a copy of a member's data) would cast a second vote if it got messages. Even
+// accepting its connection would displace the real member's. Members dial only the URLs in their member tables, so a
+// clone that runs elsewhere gives itself away: its hello (the handshake) says that no peer has connected to it.
 
 internal import Calls
 internal import Etcd
@@ -13,7 +13,7 @@ struct CloneCheck {
     var listedURLs: [String]
     /// The URL in the hello of an open connection with the same ID and channel; nil if there is none.
     var connectedFrom: String?
-    /// Whether there is no leader and the peer is the only other voter, which excuses a URL that no table lists.
+    /// Whether there is no leader and the peer is the only other voter; its URL then need not be in any member table.
     ///
     /// With two voters this member has every committed entry, so a clone's vote cannot undo any.
     var isOnlyOtherVoter = false

@@ -22,9 +22,9 @@ package struct DeclaredMembers: Equatable, Sendable {
 
     /// Reads the most recently declared size.
     ///
-    /// An operator, or an older release that does not know pod ordinals, may have updated only the count. The end of
-    /// `pods` is therefore computed from the count. `pods` is set only if the count was stored with a version, which
-    /// shows that it came from a StatefulSet.
+    /// An operator, or an older release that does not know pod ordinals, may have updated only the count, so the end of
+    /// `pods` is computed from the count. Only a count from a StatefulSet is stored with a version; without a version,
+    /// `pods` is nil.
     package init(_ meta: MetaTable) throws(StorageError) {
         let count = max(0, try meta.value(.declaredMembers) ?? 0)
         let start = try meta.value(.declaredPodsStart) ?? 0
@@ -46,11 +46,10 @@ package struct DesiredMembership: Sendable {
 
     /// The members in excess of the desired size, in order of removal.
     ///
-    /// Names are in natural sort order (n-2 before n-10), so the highest ordinals leave first, and a member whose
-    /// ordinal is below the desired size never leaves.
+    /// Names are in natural sort order (n-2 before n-10), so the highest ordinals leave first.
     ///
-    /// A pod that Kubernetes is stopping is surplus even if the cluster is below the desired size. If it stayed, it
-    /// would become an unavailable voter, and the pods that should run in its place may be about to join.
+    /// A pod that the StatefulSet no longer has is surplus even if the cluster is below the desired size. Kubernetes is
+    /// stopping it, so it would become an unavailable voter, and could take the slot of a pod that is about to join.
     package var surplus: [MemberRow] {
         guard declared.count > 0 else { return [] }
         let ordered = members.sorted { Self.isBefore($0, $1) }

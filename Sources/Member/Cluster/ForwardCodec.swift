@@ -7,8 +7,8 @@
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
-// The sender's Raft term and read round (which numbers the heartbeats that confirm a leader for linearizable reads) are
-// those at the time of sending. The leader treats them like a heartbeat response.
+// The term and round are the sender's at the time of sending, or 0. A read round numbers the heartbeats that confirm a
+// leader for linearizable reads. The leader treats a request's term and round like a heartbeat response.
 
 internal import Calls
 package import Etcd

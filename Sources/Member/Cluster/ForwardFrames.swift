@@ -11,7 +11,7 @@ internal import Storage
 package enum ForwardFrames {
     /// The size at which a new frame is started: a fifth of the largest frame that the peer connection accepts.
     static let frameBytesMax = 4 << 20
-    /// The largest request that is forwarded; a larger one would not fit in the log either.
+    /// The largest request that is forwarded; unlike a response, a request must fit into one frame.
     package static let requestBytesMax = 16 << 20
     /// The largest response that is returned; the forwarding member buffers it until it is complete.
     ///
@@ -102,7 +102,7 @@ package enum ForwardFrames {
         return groups
     }
 
-    /// An upper bound on the encoding overhead (tags and numeric fields) of one element.
+    /// An estimate of the encoding overhead (tags and numeric fields) of one element.
     private static let elementBytes = 64
 }
 

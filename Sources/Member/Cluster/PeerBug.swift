@@ -1,6 +1,6 @@
 // PeerBug.swift: planted bugs in what a member concludes from its peers.
 // Belongs here: their names. Never here: their implementations, which are at the code that they break.
-// Only operator errors trigger these bugs. No simulation scenario has any, so PeerAccidentTests.swift detects them.
+// Only operator errors trigger these bugs. No simulation scenario makes such errors, so PeerAccidentTests.swift does.
 
 #if SIMULATION
     enum PeerBug: String, CaseIterable, Sendable {

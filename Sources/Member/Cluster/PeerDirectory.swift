@@ -1,10 +1,11 @@
 // PeerDirectory.swift: the cluster's members as known to this member, and which peers may connect.
 // Belongs here: admission. Never here: connections (PeerNetwork.swift), the member table itself (Storage).
 // Source: Rules.md K5: a removed ID is never reused.
-// The local member table can be outdated, so two kinds of peers outside it are admitted too. A provisional peer may
-// have been added or moved while this member was offline, and may even be the leader (etcd admits any peer that knows
-// the cluster ID and was not removed). Seed members are those in the list that this member received when it joined. It
-// replays the log from the start, so its table is older than that list until it applies its own addition.
+// The local member table can be outdated, so two kinds of peers outside it are admitted too:
+// - A provisional peer may have been added or moved while this member was offline, and may even be the leader (etcd
+//   admits any peer that knows the cluster ID and was not removed).
+// - A seed member is in the list that this member received when it joined. This member replays the log from the start,
+//   so its table is older than that list until it applies its own addition.
 
 package import Calls
 package import Etcd
@@ -25,7 +26,7 @@ package final class PeerDirectory {
 
     /// Known members that have taken part in consensus since this process started.
     private var participants: [UInt64] = []
-    /// Whether a voter's client URLs may still be missing from the table; then only `participants` shows that it ran.
+    /// Whether some voter may have no client URLs in the table yet, so that only `participants` can show that it ran.
     private var awaitsInitialMembers = true
 
     /// Evidence that a peer has the cluster's real data and this member does not.
@@ -323,9 +324,9 @@ package final class PeerDirectory {
     /// - It knows the incarnation, which only members' data contains. A certificate is not enough: it proves that the
     ///   peer owns the host that it names, not that it is a member.
     ///
-    /// The only other voter may have a lagging log. With two voters this member has every committed entry, so no clone
-    /// can undo one. Without this exception, a wrong URL in the table would cut off the other voter permanently,
-    /// because correcting the URL needs its vote.
+    /// If the peer is the only other voter, its log is allowed to lag. With two voters this member has every committed
+    /// entry, so no clone can undo one. Without this exception, a wrong URL in the table would cut off the other voter
+    /// permanently, because correcting the URL needs its vote.
     ///
     /// This member knows no incarnation if it has no data, cannot read a page, or is in an upgrade in which no leader
     /// has generated one yet. It then admits an unknown peer regardless of its log, but only for Raft messages (the log
