@@ -93,7 +93,7 @@ extension RequestRouter {
             guard method == .watch else { throw CallFailure(.invalidAuthToken) }
             caller = nil
         case .pending:
-            // Refuse a watch with "stopped". The wait below would fail with "no leader", on which clients abandon it.
+            // On a stalled member the wait below fails with "no leader", after which clients abandon their watches.
             if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()

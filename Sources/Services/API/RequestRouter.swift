@@ -106,7 +106,7 @@ package final class RequestRouter {
 
     /// Passes a message to its service, after the access checks that apply on arrival.
     ///
-    /// - Parameter mayWait: whether the message may wait for its token's login to be replicated; false once it has.
+    /// - Parameter mayWait: whether the message may wait for its token's login to be applied; false after that wait.
     func dispatch(
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {

@@ -5,7 +5,7 @@
 //   wait for a read index --> verify the password --> commit a login (simple token) or sign a JWT --> respond
 // A recently verified password is cached. Any other is hashed on another thread, once for all calls that sent it.
 //
-// Go's client logs in for each stream that it opens, and closes its watches if the login is refused.
+// Avoid refusing logins: Go's client logs in for each stream that it opens, and a refusal can close its watches.
 
 internal import Etcd
 internal import Member
@@ -30,8 +30,8 @@ final class LoginService {
     private func authenticate(
         _ call: any ServiceCall, _ request: AuthenticateRequest
     ) throws(CallFailure) {
-        // A stalled member cannot catch up with the log, so it refuses logins. It uses this particular error because
-        // clients then try the next member; after "no leader" they would abandon their watches.
+        // A stalled member cannot catch up with the log, so it refuses logins. After `tooManyPasswords` clients try the
+        // next member; after "no leader" they would abandon their watches.
         guard !context.status.isStalled else { throw CallFailure(.tooManyPasswords) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             guard try auth.isEnabled() else { throw CallFailure(.authNotEnabled) }
@@ -75,7 +75,7 @@ final class LoginService {
             check.slot?.join(call)
             return
         }
-        // An unknown user takes as long as a wrong password, so timing does not reveal which users exist.
+        // Hash for an unknown user too, so that the call takes as long as a wrong password at the configured cost.
         let compared = hash.isEmpty ? PasswordHash.dummy(cost: auth.settings.bcryptCost) : hash
         let check = PasswordCheck(digest: digest, host: call.host) {
             #if SIMULATION
@@ -91,7 +91,7 @@ final class LoginService {
     private func compare(_ check: PasswordCheck) {
         let (cache, now) = (auth.settings.passwords, context.environment.now)
         let callers = check.logins.map { $0.call }.filter { $0.isOpen }
-        // Another loop may have verified the password in the meantime.
+        // Check the cache again, because another loop may have verified the password since the last lookup.
         guard !callers.isEmpty, !cache.renewIfPresent(check.digest, now: now) else {
             return finish(check, nil)
         }

@@ -43,8 +43,8 @@ struct PasswordChecks {
 
     /// Adds a call to a new or existing check; returns false if too many logins are waiting.
     mutating func add(_ login: PasswordCheck.Login, to check: PasswordCheck) -> Bool {
-        // Even when the total limit is reached, each check may hold its own share. Otherwise a flood of logins with one
-        // wrong password would block all other logins.
+        // Even when the total limit is reached, each check may hold `loginsWaitingShareBytes`. Otherwise a flood of
+        // logins with one wrong password would block all other logins.
         guard
             byteCount < AuthLimits.loginsWaitingBytesMax
                 || check.byteCount < AuthLimits.loginsWaitingShareBytes

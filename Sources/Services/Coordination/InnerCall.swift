@@ -135,7 +135,7 @@ extension RequestRouter {
         _ then: @escaping (Result<ReceivedWatchResponse, RPCStatus>) -> Void
     ) -> InnerWatch {
         var request = request
-        // With fragments, a large revision arrives as several whole messages. `InnerWatch` cannot take one in parts.
+        // `InnerWatch` does not support `sendPart`, so have a large revision sent as several whole messages.
         request.fragment = true
         let watch = InnerWatch(in: outer, context: context) { result in
             then(result.flatMap { RequestRouter.decodeResponse($0) })

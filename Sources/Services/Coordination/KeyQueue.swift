@@ -4,7 +4,7 @@
 //
 //   entering --(the caller's key is the oldest)--> acquired
 //      \--(an older key exists)--> waiting --(no older key is left, and the caller's key still exists)--> acquired
-//   waiting --(cancel or failure)--> the caller's key is deleted
+//   waiting --(cancel or failure)--> the caller's key is deleted, except as below
 //
 // Invariant: calls with the same lease share a key. Once that key is the oldest, another of those calls may already
 // hold the lock, so a call that fails or is canceled must not delete the key.

@@ -76,7 +76,7 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
         let call = callV2(client) { (result: Result<V2Response, RPCStatus>) in
-            // A leader on a release without API v2 decodes the command as a lease expiry, and so returns this error.
+            // A leader on a release without API v2 takes the command for a lease revocation, and so returns this error.
             let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
             completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }
@@ -134,7 +134,7 @@ extension RequestRouter {
         }
     }
 
-    /// Reads a key or directory; `raftInternal` can only mean a listing that is too large, which is recorded as such.
+    /// Reads a key or directory, and records a listing that is too large (error `raftInternal`) as a memory shortage.
     private func read(
         _ path: V2Path, isRecursive: Bool, from reader: V2Reader, for client: V2Client
     ) throws(V2Failure) -> V2Response {
@@ -165,7 +165,7 @@ extension RequestRouter {
         }
         do throws(StorageError) {
             return try context.store.readSingleStatement { (keys, view) throws(StorageError) in
-                // The closure detects a change of v3 auth since the check above; the result is then nil.
+                // `isCurrent` detects a change of v3 auth since the check above; the result is then nil.
                 try V2Reader(keys.tree).fastPathResponse(at: path) { auth.isCurrent(view()) }
             }
         } catch {

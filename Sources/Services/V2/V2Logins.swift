@@ -22,7 +22,9 @@ package final class V2Logins {
     private let router: RequestRouter
     /// The v3 token from each login with Basic credentials, keyed by a digest of the header; never iterated.
     private var tokens: [[UInt8]: String] = [:]
-    /// The auth revision of `tokens`; a new one clears them, or an old password would keep working through its JWT.
+    /// The auth revision at which `tokens` were issued.
+    ///
+    /// They are dropped when the revision changes, or an old password would keep working through its cached JWT.
     private var revision: UInt64 = 0
 
     private static let tokensMax = 1000
