@@ -68,12 +68,12 @@ package struct ArchiveChain {
         .contains { $0.end.hash != segment.end.hash }
     }
 
-    /// Whether more than one writer has archived some entry.
+    /// Whether some entry is in more than one segment, which happens if two writers upload it.
     var hasOverlaps: Bool {
         zip(segments, segments.dropFirst()).contains { $1.first <= $0.end.index }
     }
 
-    /// The newest state that replay from `base` reaches; nil if the log ends before `base.end`, which the base needs.
+    /// The newest state that replay from `base` reaches; nil if the log ends before the base becomes consistent.
     func reachableEnd(of base: BaseName) -> ArchivePosition? {
         var (index, end) = (base.start, base.end)
         while let next = segment(after: index) { (index, end) = (next.end.index, next.end) }

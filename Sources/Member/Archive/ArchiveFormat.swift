@@ -93,7 +93,7 @@ struct ArchiveSegment: FieldMessage {
 
     var entries: [ArchivedEntry] = []
     var spans: [ArchivedSpan] = []
-    /// How long the archive had been written to, by monotonic clocks, when this segment was added, in milliseconds.
+    /// The archive's age when this segment was added: its writers' total running time, in monotonic milliseconds.
     var age: Int64 = 0
 
     static var empty: Self { Self() }

@@ -38,7 +38,7 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
-            // Checking a base is costly. No files precede the first base, so check it only if it frees another chain.
+            // Checking a base is costly, so skip the chain's first base unless it lets another chain be removed.
             let isLive = isLive && chain.name == current.name
             let isFirstNeeded = chains.contains {
                 Self.isReplaced($0, by: chain, from: first, isLive: isLive)
@@ -75,7 +75,7 @@ struct ArchiveRetention {
                 && other.end?.index ?? 0 < base.start
     }
 
-    /// The newest complete base older than the retention period, which is the oldest base to keep.
+    /// The oldest base to keep: the newest complete base among those older than the retention period.
     private func newestExpiredBase(
         of chain: ArchiveChain, skipping count: Int, end: (age: Int64?, second: Int64)
     ) throws(ArchiveError) -> BaseName? {
@@ -161,7 +161,7 @@ struct ArchiveRetention {
             + matchingPaths(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
             + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) })
         { name in
-            // Keep a clock jump that makes any time restorable from the base uncertain.
+            // Keep a clock jump if it casts doubt on a time that the base can restore.
             guard var jump = ClockJump(name: name) else { return false }
             jump.isRetracted = false
             return base.map { !jump.affects($0.since) } ?? true

@@ -71,8 +71,8 @@ extension Archiver {
         }
         try startChain(at: context, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
-        // Record a rollback only if nothing else explains the chain's extra changes. If this process wrote the chain, a
-        // clone added them. If each member writes its own chain, this member may only be lagging.
+        // Record a rollback only if nothing else explains the chain's extra changes. A clone does, if this process
+        // wrote the chain and shows no sign of a VM revert. So does lag, if each member writes its own chain.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
             settings.member == 0 || context.isSoleVoter
         {
@@ -149,7 +149,7 @@ extension Archiver {
 
     /// Whether the chain still ends where this member left it; checked before each upload.
     ///
-    /// The chain's mark file holds a token of its last writer. If that is this process, the check takes two requests.
+    /// `WriterMark` holds the last writer's token. If the token is ours, the check takes at most two store requests.
     ///
     /// - Throws: `missing` if the chain is gone.
     func ownsChain(claiming: Bool) throws(ArchiveError) -> Bool {
@@ -177,7 +177,7 @@ extension Archiver {
         // A missing mark is an error only after this process has written it: chains of older releases have none.
         guard mark != nil || !isClaimed else { throw missing }
         chain?.isClaimed = false
-        // Write the token before listing, so that any other writer that uploads after the listing sees the token.
+        // Write the token before listing, so that a writer that begins an upload after the listing sees the token.
         if claiming {
             try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
         }
@@ -200,7 +200,8 @@ extension Archiver {
 
     /// Whether `checkForConflicts` is due; it lists the files of all chains, which is expensive.
     ///
-    /// It is due periodically, when the set of chains has changed, and when the last check asked to be repeated.
+    /// It is due if the set of chains has changed or the last check was inconclusive. With several chains, it is also
+    /// due periodically.
     private func mayHaveConflicts(now: Tick) throws(ArchiveError) -> Bool {
         guard let (names, seen) = chain?.lastConflictCheck else { return true }
         return try ArchiveChain.names(in: store) != names

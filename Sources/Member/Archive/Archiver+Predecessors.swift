@@ -16,7 +16,7 @@ extension Archiver {
         var ends: [ChainEnd] = []
         for other in others {
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
-            // Once a chain is marked as foreign, every later base repeats that, because retention removes old bases.
+            // Repeat the foreign marks of this chain's oldest base, because retention eventually removes that base.
             let mark = own?.origin?.predecessors.first { $0.chain == end.chain && $0.isForeign }
             if let mark {
                 (end.isForeign, end.ownRevision) = (true, mark.ownRevision)
@@ -33,7 +33,7 @@ extension Archiver {
                 if let own, !other.bases.isEmpty, other.origin?.isOrdered == true {
                     end.isForeign = !own.supersedes(other)
                 }
-                // A deposed leader may still upload entries to `other`. Cover them: the first base has their changes.
+                // A deposed leader may still add to `other`, so cover every entry that is committed so far.
                 if chain.base == nil { end.index = max(end.index, pages.committedState.index) }
             }
             ends.append(end)

@@ -156,7 +156,7 @@ package final class Archiver {
         chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
     }
 
-    /// The report for other members, to which `ArchiveMonitor` adds the writer's ID and the current lag.
+    /// The progress to report to other members; `ArchiveMonitor` fills in the writer's ID and the current lag.
     ///
     /// The lag given here is only the age of the backlog that a previous writer left.
     package var progress: ArchiveProgress {
@@ -173,7 +173,7 @@ package final class Archiver {
 
     /// The request that updates the cluster's replicated record of its archive; nil if the record is up to date.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        // Do not wait for the new base: operators often run an undo right after a rollback, and it needs this time.
+        // Do not wait for the new base: an undo often follows a rollback at once, and it checks `rollbackSecond`.
         if rollbackSecond > record.rollbackSecond {
             var request = ArchiveRequest(.recordRollback)
             request.rollbackSecond = rollbackSecond
@@ -187,7 +187,7 @@ package final class Archiver {
         return ArchiveRequest(.register, location: settings.destination, chain: name)
     }
 
-    /// Forgets the chain, because another member writes it now.
+    /// Forgets the open chain, so that a later step resumes a chain or starts a new one.
     package func suspend() { (chain, aheadSince, completeAt, pathsToRemove) = (nil, nil, nil, []) }
 
     /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
@@ -243,7 +243,7 @@ package final class Archiver {
         if !isEmpty {
             let since = chain?.bufferedSince ?? context.now
             chain?.bufferedSince = since
-            // Write at once if an operator has requested a check or a base, and the chain lacks that request's entry.
+            // Write at once if the chain lacks the archive record's last change, such as a request for a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
                 isUrgent || isRequested || isContiguous == false

@@ -19,7 +19,7 @@ struct BaseUpload {
     /// The metadata file that completes the base; `finish` adds the counts of pages and parts.
     var manifest: BaseManifest
 
-    /// - Parameter start: where the log of `chain`, the archive folder that receives the base, ends now.
+    /// - Parameter start: the current end of the archived log in `chain`.
     init(
         in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32,
         manifest: BaseManifest

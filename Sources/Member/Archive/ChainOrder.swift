@@ -7,7 +7,7 @@
 internal import Storage
 
 extension ArchiveChain {
-    /// To allow for clock skew, chains count as concurrent only if they overlap for longer than this.
+    /// Chains that do not list each other count as concurrent only if they overlap for longer than this (clock skew).
     private static let overlapSecondsMin: Int64 = 2
 
     /// The ID of the member that writes this chain with `--martlet-backup-from=member`; 0 if leaders share it.
@@ -24,7 +24,7 @@ extension ArchiveChain {
         case (let seen?, _): return seen
         case (nil, _?): return false
         case (nil, nil):
-            // Neither lists the other: an older release wrote this chain, or the earlier chain was absent at the time.
+            // Neither lists the other: an older release wrote this chain, or the earlier one was not in the archive.
             guard !isSibling(of: other), !overlaps(other) else { return false }
             let hasOneLog = name.timeline == other.name.timeline && origin?.isOrdered == true
             return hasOneLog ? position > other.position : recency > other.recency
@@ -56,14 +56,14 @@ extension ArchiveChain {
         (end?.index ?? 0, name.created, name.nonce)
     }
 
-    /// A sort key by the time of the last change, because a deposed leader can create a new chain with old data.
+    /// A sort key by `latestSecond`; creation time alone would favor a deposed leader's new chain with old data.
     private var recency: (Int64, UInt64, Int64, UInt32) {
         (latestSecond, end?.index ?? 0, name.created, name.nonce)
     }
 }
 
 extension [ArchiveChain] {
-    /// The chains that no other chain supersedes, longest log first.
+    /// The chains that no other chain supersedes, highest last index first.
     package var heads: [ArchiveChain] {
         let heads = filter { chain in !contains { $0.supersedes(chain) } }
         // If no chain is left, wrong clocks have ordered chains of an older release in a cycle; return them all.

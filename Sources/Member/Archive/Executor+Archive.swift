@@ -1,7 +1,7 @@
 // Executor+Archive.swift: the cluster's record of its backup archive, in the replicated state.
 // Belongs here: reading and changing it. Never here: writing the archive (Archiver.swift).
-// The record changes only when a new chain (archived log) starts or an operator asks. It does not track progress: each
-// update would itself have to be archived and cause another update, so an idle cluster would never stop writing.
+// The record changes only for a new chain (archived log) or location, or if an operator asks. It does not track
+// progress: each update would have to be archived and so cause another, and an idle cluster would never stop writing.
 
 package import Etcd
 internal import Raft

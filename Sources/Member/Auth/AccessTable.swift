@@ -77,7 +77,7 @@ extension Method {
     /// The error for a call or stream whose client deadline expires.
     ///
     /// Go's client retries after "context deadline exceeded" if its own clock shows time left, which could apply a
-    /// write twice. So, as in etcd, only calls that change nothing get that error.
+    /// write twice. So, as in etcd, unary calls that the leader executes get `timeout` instead.
     package var deadlineError: EtcdError {
         switch self {
         case .unlock, .proclaim, .resign: .timeout

@@ -26,14 +26,14 @@ package enum AuthLimits {
     package static let tokenBytesMax = 8192
     /// The size of an event loop's token cache, which is cleared when it is full.
     package static let tokensPerLoopMax = 4096
-    /// Limits both the calls per event loop that wait for their login to be replicated here, and each call's messages.
+    /// The most calls per event loop that wait for their login to be applied here, and the most messages of each call.
     package static let waitingMessagesMax = 1024
-    /// The total size of those waiting messages per event loop; one message has at most 2 MiB.
+    /// The total size of those waiting messages per event loop; by default, one message has at most 2 MiB.
     package static let waitingBytesMax = 16 << 20
     /// The overhead charged per waiting message, so that empty messages count against `waitingBytesMax`.
     package static let waitingMessageCost = 64
 
-    /// How often per token lifetime, at most, a member tells the leader that a token is in use.
+    /// How often per token lifetime an event loop tells the leader that a token in its cache is still in use.
     ///
     /// The leader keeps each login for one such interval longer, so that an unreported use cannot let it expire early.
     package static let renewalsPerLifetime: UInt64 = 8
