@@ -1,7 +1,7 @@
 // V2WatchFilter.swift: which events an API v2 watch receives.
 // Belongs here: the matching rule. Never here: waiting for events (Services/V2).
-// Source: etcd 3.5. A key is hidden if a component of its path starts with `_`, and a recursive watch skips hidden keys
-// below its path. As in etcd, past events are an exception: a watch from a past index does receive them for such keys.
+// Source: etcd 3.5. A key is hidden if a component of its path starts with `_`. A recursive watch skips new events of
+// hidden keys below its path. As in etcd, a watch from a past index does receive the past events of those keys.
 
 package import Storage
 

@@ -69,9 +69,9 @@ final class ClusterService {
         try replicaClient.submit(call, .memberUpdate(request), message.count)
     }
 
-    /// Validates peer URLs, then sorts and deduplicates them so that equal lists are stored, and compare, as equal.
+    /// Validates peer URLs, then sorts and deduplicates them, so that lists of the same URLs compare equal.
     ///
-    /// Unlike etcd, this also validates the URLs of an update; etcd can store URLs there that cannot be dialed.
+    /// Unlike etcd, this also validates an update's URLs; etcd would store URLs that cannot be dialed.
     private static func peerURLs(_ texts: [String]) throws(CallFailure) -> [String] {
         guard !texts.isEmpty else { throw CallFailure(.memberBadURLs) }
         do throws(ValueError) {

@@ -13,7 +13,7 @@ final class HashOperation {
     private let reader: KeyReader
     private let state: StoreView
     private let revision: Int64
-    /// If a compaction ran at the requested revision, the checksum that it recorded of the changes that it processed.
+    /// The checksum recorded by a compaction at the requested revision; nil if there is none.
     private let compaction: CompactionHash?
     private let cursor: ChangeCursor
     /// A cursor that checks whether any key existed at `revision`; nil once `hasLiveKeys` is known.

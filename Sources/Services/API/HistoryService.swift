@@ -52,7 +52,7 @@ final class HistoryService {
 
     /// Whether the caller may learn the archive's location.
     ///
-    /// That takes the permission for a snapshot, because the archive reveals the same data.
+    /// That requires the same permission as Snapshot, because the archive reveals the same data.
     private func isRoot(_ call: any ServiceCall) -> Bool {
         do throws(CallFailure) {
             try auth.check(.snapshot, call)

@@ -169,7 +169,7 @@ final class KVService {
         try replicaClient.submit(call, .put(request), message)
     }
 
-    // A put over the quota skips validation: etcd checks the quota first, and raises its alarm even then (P6).
+    // A put over the quota skips validation: etcd checks the quota first, so even an invalid put raises the alarm (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
         guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
         return context.status.bytesInUse + cost > quota

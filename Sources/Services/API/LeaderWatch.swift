@@ -1,12 +1,12 @@
 // LeaderWatch.swift: fails calls that require a leader when there is none, or when this member is stalled.
 // Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
 // Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. The error matters: Go's
-// client resumes a watch on another member after any other Unavailable status, but abandons it after "no leader".
+// client abandons a watch after "no leader", but resumes it on another member after any other Unavailable status.
 
 internal import Etcd
 internal import Member
 
-/// Tracks the open streams of one event loop that require a leader; confined to that loop.
+/// Tracks the open calls of one event loop that require a leader; confined to that loop.
 final class LeaderWatch {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
@@ -24,7 +24,7 @@ final class LeaderWatch {
     /// Whether there is a leader, or the last one was lost less than an election timeout ago.
     ///
     /// The clients of a dead leader reconnect during that interval, and "no leader" would make Go's client abandon its
-    /// watches permanently. etcd avoids this too, because its members keep reporting the dead leader for as long.
+    /// watches permanently. etcd avoids this too: its members report the dead leader until their election timeout.
     func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
         // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.
@@ -74,8 +74,8 @@ final class LeaderWatch {
 
     /// Cancels all watches for as long as this member is stalled, because they would receive no events.
     ///
-    /// Watches opened later are not refused at once, but canceled once per election timeout. Otherwise a client with no
-    /// other endpoint would retry in a tight loop.
+    /// A new watch that does not require a leader is accepted, and canceled within an election timeout. Refusing it at
+    /// once would make a client with no other endpoint retry in a tight loop.
     func endWatches() {
         guard context.status.isStalled else { return }
         for call in takeWatches() { replicaClient.end(call, EtcdError.noLeader.status) }
@@ -84,7 +84,7 @@ final class LeaderWatch {
         context.environment.after(milliseconds: pause) { [self] in endWatches() }
     }
 
-    /// Removes and returns all streams except keepalive streams.
+    /// Removes and returns all tracked calls except keepalive streams.
     private func takeWatches() -> [any ServiceCall] {
         let isWatch = { (call: any ServiceCall) in
             if case .keepAlive = call.work { false } else { true }

@@ -79,7 +79,7 @@ package final class LongRead {
         now.since(lastProgress) > LongReadQueue.stallTimeoutMilliseconds
     }
 
-    /// Whether the read needs little memory, regardless of the database's size.
+    /// Whether the read is expected to need little memory: one key, a count, a plain list with a low limit, or leases.
     var isSmall: Bool {
         switch work {
         case .range(let request), .rangeStream(let request):
@@ -113,7 +113,7 @@ struct LongReadQueue {
     private var sending: [(read: LongRead, heldBytes: Int)] = []
     private var heldBytes = 0
     private(set) var snapshots: [LongRead] = []
-    /// The memory budget for parts that are encoded during the scan, which saves reading their rows again to send them.
+    /// The memory budget for parts that are encoded during the scan, so that their rows need not be read twice.
     let partsBudget: PartsBudget
 
     init(_ limits: RouterLimits) {

@@ -68,8 +68,8 @@ package final class LongReads {
     /// Returns nil if all readers are busy.
     private func checkOut() throws(StorageError) -> LoopReader? {
         var reader = try context.store.checkOut()
-        // If none is free, take the reader of the slowest response in parts, so that a slow client cannot block new
-        // reads. That response continues without a reader.
+        // If none is free, take the reader of the slowest response that is being sent in parts, so that a slow client
+        // cannot block new reads. That response continues without a reader.
         if reader == nil, let slowest = queue.slowestWithReader {
             releaseReader(slowest)
             reader = try context.store.checkOut()
@@ -124,7 +124,7 @@ package final class LongReads {
         }
     }
 
-    /// Periodically checks a response in parts, so that a slow client cannot hold its reader or memory indefinitely.
+    /// Periodically checks a response that is being sent in parts, so that a slow client cannot block other reads.
     private func monitor(parts read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .parts(_, let reader) = read.phase else { return }
@@ -143,9 +143,9 @@ package final class LongReads {
         }
     }
 
-    /// Takes the reader away from a response in parts, which then finds its rows by revision in the newest state.
+    /// Unpins a response that is being sent in parts; it then finds its rows by revision in the newest state.
     ///
-    /// The response then fails only if one of its remaining keys is changed, and a compaction removes the old version.
+    /// A row is missing there only if its key has changed since and a compaction has removed the old version.
     private func releaseReader(_ read: LongRead) {
         guard case .parts(let operation, let reader?) = read.phase else { return }
         read.phase = .parts(operation, nil)
@@ -440,7 +440,7 @@ package final class LongReads {
     private func admitNext() {
         guard let next = queue.popAdmitted() else { return }
         context.environment.step { [self] in
-            // If the client has left in the meantime, offer the reader to the next read.
+            // If the client has left while the read was queued, offer the reader to the next read.
             guard next.call.isOpen else { return admitNext() }
             do throws(CallFailure) {
                 try begin(next)

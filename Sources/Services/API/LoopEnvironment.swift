@@ -10,7 +10,7 @@ package protocol LoopEnvironment: AnyObject {
     var nowNanoseconds: Int64 { get }
     /// The CPU time of this loop's thread.
     var processorMilliseconds: UInt64 { get }
-    /// A new random number on each access, unique across all members.
+    /// A new random number on each access.
     var nonce: UInt64 { get }
     /// Seconds since 1970, for token expiry.
     var wallClockSeconds: Int64 { get }

@@ -84,7 +84,7 @@ final class MaintenanceService {
         }
     }
 
-    /// Responds with the hash of all pages, which is equal only for identical database files (M7).
+    /// Responds with a hash of all pages, so it covers the whole database file, not just the keys (M7).
     private func hash(_ call: any ServiceCall) throws(CallFailure) {
         let hash = context.status.databaseHash
         try auth.check(.hash, call)

@@ -24,7 +24,7 @@ struct ReadBatcher {
     /// Reads that share one read index request.
     private struct Group {
         let number: UInt32
-        /// The turn in which the request was submitted, and until whose end reads may join; nil if not yet submitted.
+        /// The turn in which the request was submitted, or nil before that; reads may join until that turn ends.
         var turn: UInt64?
         var reads: [Read]
     }

@@ -139,8 +139,8 @@ package final class ReplicaClient {
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
         (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
-        // Make the request expire at the replica more than one replica turn before the call times out. Otherwise it
-        // could still take effect after the client was told to retry.
+        // Make the request expire somewhat before the call times out, so that the replica does not start or forward it
+        // after the client has received the timeout.
         let expires = context.environment.now.advanced(
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
