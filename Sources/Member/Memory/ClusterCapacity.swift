@@ -25,7 +25,7 @@ extension MemberCapacity {
 struct ClusterCapacity {
     private let own: MemoryBudget
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []
-    /// The smallest budget, within which every member can apply a batch.
+    /// The smallest known budget among the members; batches are limited by it, so that every member can apply them.
     private(set) var budget: MemoryBudget
 
     init(_ own: MemoryBudget) { (self.own, budget) = (own, own) }

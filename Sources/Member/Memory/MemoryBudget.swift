@@ -40,7 +40,9 @@ package struct MemoryBudget: Equatable, Sendable {
     private var cacheAndTableBytes: Int { share(16) }
     private var writerCacheBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// The page cache size: what the page table leaves of the share that the two have together, but at least a quarter.
+    /// The size of the page cache: the share for cache and page table, minus the table.
+    ///
+    /// The cache gets at least a quarter of that share, and never more than 64 MiB.
     package func cacheBytes(databaseBytes: Int) -> Int {
         let left = cacheAndTableBytes - Self.tableBytes(databaseBytes)
         return min(64 << 20, max(left, cacheAndTableBytes / 4))
@@ -85,7 +87,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The largest request, and the largest response that cannot be sent in parts.
     package var messageBytes: Int { share(32, atMost: RangeLimits.unsplitResponseBytesMax) }
 
-    /// Bytes of requests, or of responses, after which a batch takes no further request.
+    /// The bytes of requests after which a batch takes no further request.
     var batchBytes: Int { share(64, atMost: ReplicaLimits.bytesPerBatchMax) }
 
     /// The maximum size of the pages that one batch may change.
@@ -171,7 +173,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The limit on events that lagging watches read in one step; a larger revision is streamed to each watch.
     package func watchStepBytes(loops: Int) -> Int { min(16 << 20, clientBytes / 16 / loops) }
 
-    /// The limit on the first parts of lists that one event loop keeps in encoded form, so as not to read them twice.
+    /// The limit on the leading parts of lists that one event loop keeps encoded, to avoid reading their rows twice.
     package func encodedListBytes(loops: Int) -> Int { min(40 << 20, clientBytes / 8 / loops) }
 
     /// The maximum concurrent lists and hashes per event loop; each has buffers for the largest value.

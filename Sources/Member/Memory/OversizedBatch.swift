@@ -1,8 +1,8 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
 // Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
-// The follower waits for the others to commit the batch, and then skips it by fetching a snapshot. If they cannot
-// commit without it, it accepts the batch after all. A large batch spans several entries, which commit one by one, so a
+// The follower waits for the others to commit the batch, and then skips it by fetching a snapshot. If the quorum needs
+// this follower, it accepts the batch after all. A large batch spans several entries, which commit one by one, so a
 // committed entry does not prove that the others can commit the whole batch. Only a snapshot with the batch does.
 
 internal import Raft
@@ -22,7 +22,7 @@ struct OversizedBatch {
         (self.entry, self.commit, since) = (entry, commit, now)
     }
 
-    /// Whether `next` belongs to this batch, having the same term and at most the following index; if so, records it.
+    /// Whether `next` belongs to this batch (same term, index at most one past `entry`); if so, records it.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
         if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }

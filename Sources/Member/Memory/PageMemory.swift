@@ -33,7 +33,7 @@ struct PageMemory {
     /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
     var isFull: Bool {
         guard usage.overlayBytes >= bytesMax else { return false }
-        // Readers of old states may have finished. Free their versions now, as no publish will while writes wait.
+        // Readers of old states may have finished. Free their versions now: nothing is published while writes wait.
         usage.collect()
         return usage.overlayBytes >= bytesMax
     }
@@ -41,8 +41,8 @@ struct PageMemory {
     /// Whether a stalled reader pins so much memory that no batch may start.
     ///
     /// This is a last resort. Long reads release their versions after each step (`LoopReader.readResumable`), and a
-    /// step takes seconds only if a disk hangs or millions of keys are sorted. If it lasts, the leader transfers
-    /// leadership.
+    /// step takes seconds only if a disk hangs or millions of keys are sorted. A leader that stays blocked for an
+    /// election timeout transfers leadership.
     var isBlockedByReader: Bool {
         if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }

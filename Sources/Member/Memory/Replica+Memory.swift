@@ -27,8 +27,8 @@ extension Replica {
 
     /// Accepts as many of a leader's entries as memory and disk space allow; the leader resends the rest.
     ///
-    /// A few bytes of an entry can change a whole page, so a small message can need much memory. It is therefore
-    /// accepted in slices, and the committed entries of each slice are applied before the next slice is considered.
+    /// A few bytes of an entry can change a whole page, so a small message can need much memory. The entries are
+    /// therefore accepted in slices, and those that are committed are applied before the next slice is considered.
     func receive(append message: Message) {
         guard case .append(var previous, let entries, let commit) = message.body else { return }
         let sliceBytes = settings.memory.batchBytes

@@ -10,7 +10,7 @@ struct RequestLimits {
     var responseBytesMax: Int
     var processorMilliseconds = ProcessorAllowance.requestMilliseconds
 
-    /// The size of a row apart from its key; a deletion writes one row to the key index and one to the history.
+    /// The size of a deleted key's row, not counting the key itself.
     static let rowBytes = 24
 
     init(_ budget: MemoryBudget, changesMax: Int) {

@@ -24,7 +24,7 @@ package struct MigratingMember {
         return response
     }
 
-    /// The response to a discovery probe, as from a member that starts with --martlet-members.
+    /// The response to a discovery probe; members that start with --martlet-members send such probes.
     package var participantResponse: ParticipantResponse {
         let own = members.first { $0.id == identity.memberID }
         return .with {

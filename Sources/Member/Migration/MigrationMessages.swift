@@ -12,7 +12,7 @@ package struct MigrationRequest: FieldMessage, Hashable {
         case vote = 1
         /// Asks the receiver to fetch and store the elected sender's image; `image` is nil while it is being built.
         ///
-        /// Earlier releases use 2 for this kind and reject 4, which is intended. With an image built by this release,
+        /// Earlier releases use 2 for this kind and reject 4. That is intended: given an image built by this release,
         /// they would start their log at index 1, while the other members continue etcd's indexes (`LogStart`).
         case hold = 4
         /// Announces the image on which the migrated cluster runs.
@@ -63,13 +63,13 @@ package struct MigrationResponse: FieldMessage, Hashable {
         case none = 0
         /// The responder belongs to another cluster.
         case otherCluster = 1
-        /// The two members have different committed entries at the same index.
+        /// The two members have different committed entries at the same index, or stem from different restores.
         case diverged = 2
         /// No entry is in both logs.
         case disjoint = 3
         /// The responder has a newer log or image than the sender.
         case ahead = 4
-        /// The responder has voted for another member or in a later ballot, or awaits another candidate or the image.
+        /// The responder is in a later ballot, prefers another candidate, or does not hold the image yet.
         case promised = 5
         /// The responder runs on an image that lacks entries which the sender knows to be committed.
         case ownPagesOutdated = 6

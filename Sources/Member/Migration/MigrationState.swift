@@ -47,7 +47,8 @@ struct MigrationSource: FieldMessage, Hashable {
 
     /// Whether `log` has a committed entry that the image lacks.
     ///
-    /// The image's builder had every entry committed at that time, so true means that etcd ran again, as in a rollback.
+    /// The image has every entry that was committed when it was built. So if this returns true, etcd has run again
+    /// since then, as it does after a rollback.
     func lacksEntries(of log: EtcdLogOutline) -> Bool {
         #if SIMULATION
             if PeerBug.outdatedPagesAccepted.isPlanted { return false }
@@ -80,7 +81,7 @@ private struct OutlineSuffix: FieldMessage, Hashable {
 package struct MigrationState: Equatable, Sendable {
     /// The outline of the local etcd log at the time at which this member voted or accepted an image.
     package var outline = EtcdLogOutline()
-    /// The newest ballot (the election's term) that this member has joined; requests from older ballots are rejected.
+    /// The newest ballot (election term) that this member has joined; older `vote` and `hold` requests are rejected.
     var ballot: UInt64 = 0
     /// The member that this one voted for in `ballot`; 0 for none.
     var vote: UInt64 = 0
@@ -95,7 +96,7 @@ package struct MigrationState: Equatable, Sendable {
     /// The source of the final image, or else of `image`; nil if an earlier release did not record it.
     var source: MigrationSource?
 
-    /// `source` if it is known; otherwise the end of the local log, since the image has all of its committed entries.
+    /// `source` if it is known; otherwise the end of the local log, because the image has that log's committed entries.
     var knownSource: MigrationSource { source ?? MigrationSource(outline) }
 
     /// Distinguishes this migration from other migrations of the same etcd cluster; 0 until it is complete.

@@ -5,21 +5,21 @@
 // etcd data into the image, the database of the new store, and commits it like one more entry by having a majority
 // store ("hold") it.
 //
-//   preCandidate --majority pre-votes---> candidate --majority-> elected --majority holds image--> complete
-//       ^  ^                                |                      |                           ^
-//       |  +-------------timeout------------+    a newer ballot    |                           |
-//       +----------------------------------------------------------+                           |
-//       +-----------timeout----------- following --any member reports completion---------------+
+//   preCandidate --majority pre-votes--> candidate --majority votes--> elected --majority holds image--> complete
+//   candidate or following --timeout--> preCandidate
+//   any phase --is rejected by a member in a newer ballot--> preCandidate
+//   any phase --grants a vote, or gets `hold` in the same or a newer ballot--> following
+//   any phase --a member reports completion--> complete
 //
 // 1. A member votes once per ballot, and never for a candidate whose log is behind its own, so the winner has every
-//    entry that etcd committed. Once a majority has stopped etcd to vote, the rest cannot commit any more.
+//    entry that etcd committed. Each voter has stopped its etcd, so once a majority votes, etcd commits no more.
 // 2. An accepted image outranks any log, and images are ranked by ballot. A winner that holds an image keeps it.
 //    So once a majority has held an image, the cluster cannot start from a different one.
 // 3. An image carries the voters of the log that it was built from. A member that holds an image needs a majority
 //    of those, not of its own log's voters, because majorities several membership changes apart need not overlap.
 // 4. The caller persists `state` before it sends any message.
 // 5. The candidate's log, not the voter's, determines whose votes count (Raft, dissertation, 4.1). So a member also
-//    responds to a peer that was added while it was offline and is missing from its log (`isContinued`).
+//    responds to a peer that was added after the end of this member's log (`isContinued`).
 // 6. Rule 2 is safe only while etcd commits nothing more, but after a rollback etcd runs again. So a member accepts
 //    no image that lacks an entry which it knows to be committed (`MigrationSource`).
 
@@ -194,9 +194,9 @@ package struct MigrationVote: Sendable {
 
     /// Whether a sender that is missing from this member's log may have been added after that log ends.
     ///
-    /// Responding to such a sender is safe, because it still needs a majority of the voters in its own log. If that log
-    /// lacks a membership change, one of that majority has the change and refuses its vote. An outsider cannot pass
-    /// this check, which demands checksums of entries that are committed here.
+    /// Responding to such a sender is safe, because the sender still needs a majority of the voters in its own log. If
+    /// that log lacks a membership change, a member of that majority has the change and refuses to vote. To keep
+    /// outsiders out, the check demands the checksum of an entry that is committed in this member's log.
     package func isContinued(by request: MigrationRequest) -> Bool {
         request.clusterID == identity.clusterID && request.from != identity.memberID
             && state.outline.isContinued(by: request.outline)

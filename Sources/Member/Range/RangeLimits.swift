@@ -3,7 +3,7 @@
 
 /// Limits for range reads, which run in steps of at most a few milliseconds so that other calls can run in between.
 package enum RangeLimits {
-    /// A response up to this size is sent in one piece; a larger one is sent in parts.
+    /// The size above which a response is sent in parts, where that is possible.
     static let singleMessageBytesMax = 1 << 20
     /// The rows scanned per step when values are not read.
     static let rowsPerStep = 5_000
@@ -12,7 +12,7 @@ package enum RangeLimits {
     /// The pages that one step may load from the database file, plus those needed to finish the current row.
     ///
     /// At 0.1 ms per page on an SSD, the event loop's other calls wait 6 ms. A lower limit would slow down long reads
-    /// when the OS has cached the file, because each step is followed by a pause of 0.1 ms.
+    /// when the OS has cached the file, because each step is followed by a pause (`turnPauseNanoseconds`).
     package static let pageLoadsPerStep = 64
     /// The number of keys in the first message of a stream, which must be sent promptly (R15).
     static let firstChunkItems = 10
@@ -22,7 +22,7 @@ package enum RangeLimits {
     static let heldBytesMax = 128 << 20
     /// The maximum size of a response that cannot be sent in parts, including all operations of a transaction.
     ///
-    /// Building such a response blocks all other work, including a leader's heartbeats, for a third of a second.
+    /// Building such a response keeps other requests waiting for a third of a second.
     package static let unsplitResponseBytesMax = 64 << 20
     /// The maximum read work of a transaction, in units of `KeyReader.work`.
     ///

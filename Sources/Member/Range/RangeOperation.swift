@@ -1,7 +1,7 @@
 // RangeOperation.swift: one Range request, in steps of bounded work.
 // Belongs here: order, limits, filters, counting, encoding. Never here: transactions, threads, sending.
 // Source: Rules.md R1-R14. A large response (a list) is sent in parts. gRPC needs its length first, so rows beyond the
-// first megabytes are read twice, to measure and then to send them. Memory use thus does not grow with the list.
+// first megabytes are read twice, to measure and then to send them. A list in key order thus needs bounded memory.
 
 package import Etcd
 package import Storage
@@ -97,7 +97,7 @@ package final class RangeOperation {
         self.unsplitBytesMax = unsplitBytesMax
         encoded = EncodedParts(in: partsBudget)
         self.heldBytesMax = heldBytesMax
-        // A revision takes 8 bytes; the rest is margin, as arrays grow by doubling and lists share the memory.
+        // Allow 64 bytes per revision, although it takes 8: arrays grow by doubling, and lists share the memory.
         rows = ListedRows(request, revisionsMax: splits ? max(1, heldBytesMax / 64) : .max)
         self.knownCount = knownCount
         self.writer = writer
@@ -348,7 +348,7 @@ package final class RangeOperation {
         return .message(writer.take())
     }
 
-    /// The next part of a response that is sent in parts; empty after the last.
+    /// The next part of a response that is sent in parts; call this only while `hasParts` is true.
     ///
     /// - Parameter reader: any reader with an open transaction, not necessarily the one that `step` used.
     /// - Returns: nil if the rows have been compacted meanwhile.

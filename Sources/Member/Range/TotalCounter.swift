@@ -10,7 +10,7 @@ internal import Storage
 final class TotalCounter {
     /// The largest gap to count, as a multiple of the current page's size.
     ///
-    /// At a larger gap, the keys after the current page are counted instead, because there may be fewer of them.
+    /// If the gap is larger, the keys after the current page are counted instead, because there may be fewer of them.
     private static let pagesBetweenMax: Int64 = 32
 
     private enum Phase {

@@ -58,9 +58,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// The maximum number of terms kept; dropping the oldest makes the log appear to start later.
     private static let spansMax = 4096
-    /// Each of this many newest entries keeps its checksum.
+    /// The number of entries at the end of the log that all keep their checksums.
     private static let newestSampledCount: UInt64 = 1024
-    /// Each of the first this many entries keeps its checksum, so that a long log can be compared with a short one.
+    /// Entries up to this index keep their checksums, so that a long log can be compared with a short one.
     private static let firstSampledCount: UInt64 = 64
     /// Any other entry keeps its checksum only if its index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024
