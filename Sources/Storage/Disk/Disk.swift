@@ -74,7 +74,7 @@ extension DiskFile {
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
 
-    /// Returns false, so that the caller writes the zeros, which makes later syncs cheaper than preallocation does.
+    /// Returns false, so that the caller writes the zeros; later syncs are then cheaper than after preallocation.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 
     /// Does nothing; the default for disks without a page cache.

@@ -176,7 +176,9 @@ private final class OverlayFile: DiskFile {
 
     func sync() throws(DiskError) {}
 
-    /// Calls `body` for each block that `range` touches, with its number and the overlap as block and range offsets.
+    /// Calls `body` for each block that `range` touches.
+    ///
+    /// It passes the block's number and the overlap, first relative to the block and then relative to `range`.
     private static func forEachBlock<Failure: Error>(
         _ range: Range<UInt64>, _ body: (UInt64, Range<Int>, Range<Int>) throws(Failure) -> Void
     ) throws(Failure) {

@@ -43,8 +43,8 @@ public struct FormatTable {
 
     /// Marks the format as undecided, for a new cluster's leader to choose, unless the store has encoded values.
     ///
-    /// A restore or an import leaves compression to the leader. Each member runs those on its own and must get the same
-    /// bytes, but LZ4 versions differ in their output.
+    /// A restore or an import leaves compression to the leader, because each member restores or imports on its own and
+    /// must get the same bytes, and LZ4 versions differ in their output.
     public func beginCluster() throws(StorageError) {
         if try current() > .plain {
             guard try connection.integer("SELECT 1 FROM value_base LIMIT 1") == nil else { return }
@@ -54,7 +54,7 @@ public struct FormatTable {
         try meta.set(.formatUndecided, to: 1)
     }
 
-    /// Records a new target format; an upgrade takes effect at once, a downgrade only at `finishConversion`.
+    /// Records a new target format; `current` rises at once in an upgrade, but falls only at `finishConversion`.
     func change(to format: StoreFormat) throws(StorageError) {
         try meta.remove(.formatUndecided)
         let state = try state()
@@ -90,7 +90,7 @@ public struct FormatTable {
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
     }
 
-    /// Records in format 1 whether auth is on, so that releases without auth refuse a store that needs it.
+    /// If the store has format 1, records whether it needs auth, so that releases without auth can refuse it.
     func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }

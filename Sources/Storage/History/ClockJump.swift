@@ -33,7 +33,8 @@ package struct ClockJump: Equatable, Sendable {
     /// Whether the timestamps around `second` may be wrong by up to `distance`.
     ///
     /// All times before the jump are affected, because the earlier clock may have been wrong all along. The later clock
-    /// is trusted once it has run for twice the distance: by then it has passed all times that both could claim.
+    /// is trusted once it has run for twice the distance, when it has passed all times that both clocks could claim.
+    /// The wait is capped at `uncertainSecondsMax`.
     package func affects(_ second: Int64) -> Bool {
         !isRetracted && second <= to + min(2 * distance, Self.uncertainSecondsMax)
     }

@@ -27,7 +27,7 @@ package final class PageReplay {
         /// The cached page's number; 0 if the slot is empty.
         var page: UInt32 = 0
         var isDirty = false
-        /// The page's share of `combinedHash`, the XOR of all page hashes; nil while a modified page is excluded.
+        /// The page's share of `combinedHash`, the XOR of all page hashes; nil from a change until it is hashed again.
         var hash: UInt64?
     }
 

@@ -77,7 +77,7 @@ public struct AuthTokenRow: Hashable, Sendable {
     public var digest: [UInt8]
     /// The user's name.
     public var user: [UInt8]
-    /// The index of the log entry that stored the token; the token that a client sends is the secret plus this index.
+    /// The index of the log entry that stored the token; the token that a client sends has the secret and this index.
     public var index: UInt64
 
     /// Creates a token row.
@@ -148,8 +148,8 @@ public struct AuthTable {
 
     /// Enables or disables authentication.
     ///
-    /// Enabling it also changes the stored format number. An older release without auth support then refuses to open
-    /// the store, instead of serving the data unprotected.
+    /// In format 1, enabling it also changes the stored format number. An older release without auth support then
+    /// refuses to open the store, instead of serving the data unprotected.
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)

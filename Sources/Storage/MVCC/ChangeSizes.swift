@@ -3,7 +3,7 @@
 
 /// Iterates over all changes in order, to measure their size.
 ///
-/// A long value costs no more than a short one: SQLite knows the length without reading it.
+/// SQLite knows the length of a plain value without reading it. An encoded value is read, but not decoded.
 public final class ChangeSizes {
     private let cursor: ChangeCursor
 

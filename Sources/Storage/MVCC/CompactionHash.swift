@@ -7,8 +7,8 @@
 
 /// A checksum over all changes after `previousRevision`, up to and including `revision`.
 ///
-/// HashKV also covers changes up to `previousRevision`. They are not part of this checksum, because HashKV can still
-/// read them from the store until the next compaction.
+/// HashKV also covers the changes up to `previousRevision` that survive this compaction. They are not part of this
+/// checksum, because HashKV can still read them from the store until the next compaction.
 ///
 /// A compaction runs in steps, and each step hashes changes before they are removed. An older release runs steps
 /// without hashing. `next` then falls behind the compaction's stored position, which marks the checksum as invalid.

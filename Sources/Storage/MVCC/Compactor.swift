@@ -39,7 +39,7 @@ public final class Compactor {
     private static let removalsPerCheck = 8
     /// The number of changes that can be scanned in the time of one removal.
     private static let scannedPerRemoval = 4
-    /// A window has this many times a step's `limit` of changes, which takes 4 MiB of memory at the default `limit`.
+    /// A window's size in changes, as a multiple of a step's `limit`; at the default `limit`, it takes 4 MiB of memory.
     private static let stepsPerWindow = 256
     /// The maximum number of changes in a window, whatever the `limit`; one step must sort them, in about 25 ms.
     private static let changesPerWindowMax = 1 << 18
@@ -49,7 +49,7 @@ public final class Compactor {
 
     /// Whether the last step stopped at its limit on page reads or time, in which case many more steps may follow.
     public private(set) var wasCutShort = false
-    /// An upper bound on the rows that the last step removed; some may already have been deleted.
+    /// An upper bound on the rows that the last step removed; it also counts listed rows that were already gone.
     public private(set) var removedCount = 0
     /// Defragments the pages that compaction has left partly empty.
     public let defragmenter: Defragmenter
@@ -210,7 +210,7 @@ public final class Compactor {
         if let hash { try meta.set(hash) }
         guard window.isLast || window.scannedCount >= windowEnd else { return }
         // A tombstone whose key was later recreated is listed twice: as a tombstone (successor 0) and as a superseded
-        // row. The first entry must be popped first, because it reads the key from the row before deleting it.
+        // row. The entry with successor 0 must be popped first, because removing the key from `cur` needs the row.
         window.removals.sort { ($0.revision, $0.successor) > ($1.revision, $1.successor) }
         window.isScanned = true
     }

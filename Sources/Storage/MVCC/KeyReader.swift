@@ -21,7 +21,7 @@ public final class KeyReader {
     public let connection: Connection
     /// The tree of etcd's API v2, on the same connection.
     public private(set) lazy var tree = TreeTables(connection: connection)
-    /// Decodes all values except those of a `ChangeCursor`, which may still be in use and so need `changeDecoder`.
+    /// Decodes values; a `ChangeCursor` uses `changeDecoder` instead, so that other reads do not overwrite its value.
     private lazy var decoder = ValueDecoder(connection: connection)
     private lazy var changeDecoder = ValueDecoder(connection: connection)
     private let selectKey: Statement
@@ -58,7 +58,7 @@ public final class KeyReader {
         selectKey = connection.statement("SELECT rev, crev, ver, lease FROM cur WHERE key = ?")
         selectChange = connection.statement(
             "SELECT prev, crev, ver, lease, val, key FROM log WHERE rev = ?")
-        // Selects only the value's length, which SQLite knows without reading the value.
+        // Selects only what gives the value's length; SQLite knows that of a plain value without reading it.
         selectRecord = connection.statement(
             "SELECT key, crev, ver, lease, \(ValueReference.sizeColumn("val")) FROM log WHERE rev = ?"
         )
@@ -140,7 +140,7 @@ public final class KeyReader {
             try value(selectChange, 4))
     }
 
-    /// Like `withChange`, but passes only the length of the value, which is not read.
+    /// Like `withChange`, but passes only the length of the value, which is not decoded.
     public func withRecord<Result>(
         at revision: PackedRevision,
         _ body: (_ key: UnsafeRawBufferPointer, _ record: KeyRecord, _ valueCount: Int) -> Result
@@ -316,8 +316,8 @@ public final class KeyReader {
     ///
     /// - Parameters:
     ///   - newest: The key's newest change, or the result of an earlier search that ran out of budget.
-    ///   - budget: When it is used up, the search stops early, but only after skipping at least one change. The result
-    ///     is then still after `position`; pass it as `newest` to continue.
+    ///   - budget: When it is used up, the search stops early, but only after skipping at least one change. If the
+    ///     result is still after `position`, pass it as `newest` to continue.
     public func revision(
         of newest: PackedRevision, asOf position: PackedRevision, until budget: ReadBudget
     ) throws(StorageError) -> PackedRevision {

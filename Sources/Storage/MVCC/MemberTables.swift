@@ -15,7 +15,7 @@ public struct MemberRow: Equatable, Sendable {
 
     /// The member's id.
     public var id: UInt64
-    /// The member's name; empty until its first start.
+    /// The member's name; empty from MemberAdd until the member's first start.
     public var name: String
     /// URLs for other members.
     public var peerURLs: [String]

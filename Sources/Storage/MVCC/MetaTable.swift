@@ -25,7 +25,7 @@ public struct MetaTable {
         case quotaAlarm = "quota_alarm"
         /// Cluster id, as a bit pattern.
         case clusterID = "cluster"
-        /// The cluster's random incarnation, as a bit pattern; absent until the first leader has chosen it.
+        /// The cluster's random incarnation, as a bit pattern; absent until a migration or the first leader chooses it.
         case incarnation
         /// The Raft index at which this cluster continued etcd's log after an in-place migration; absent otherwise.
         case migratedIndex = "migrated_index"
@@ -37,7 +37,7 @@ public struct MetaTable {
         case parentTimeline = "parent_timeline"
         /// The revision at which this cluster branched from `parentTimeline`.
         case parentRevision = "parent_revision"
-        /// Like `parentRevision`, but for earlier restores or rollbacks: none of them was at a higher revision.
+        /// An upper bound on the revisions of all restores and rollbacks before the one at `parentRevision`.
         ///
         /// It is absent if `parentTimeline` was itself neither restored nor rolled back.
         case earlierRestoredRevision = "earlier_restored_revision"
@@ -47,13 +47,13 @@ public struct MetaTable {
         case archive
         /// A lower bound on the current revision, set when a restore bumps the revision past that of the newest change.
         case revisionFloor = "revision_floor"
-        /// The Raft configuration, encoded by the server; absent until the first membership change.
+        /// Unused: this release neither reads nor writes this row, and only removes it for a new cluster.
         case membership
         /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"
         /// The version of the request that last set the desired size, to detect stale ones (`DeclareMembersRequest`).
         case declaredVersion = "declared_version"
-        /// The ordinal of the StatefulSet's first pod, plus one; 0 if the size did not come from a StatefulSet.
+        /// The ordinal of the StatefulSet's first pod, plus one; 0 if it is unknown or there is no StatefulSet.
         case declaredPodsStart = "declared_pods_start"
         /// 1 while authentication is enabled; absent otherwise.
         case authEnabled = "auth_enabled"
