@@ -66,11 +66,11 @@ package enum CoalescedRequests {
     case writes
     case everything
 
-    /// Returns whether the waiting requests may keep waiting without waking the replica.
+    /// Returns whether a set of requests may keep waiting without waking the replica.
     ///
     /// - Parameters:
-    ///   - isForReadsOnly: whether all waiting requests are read index requests.
-    ///   - isForLogOnly: whether all waiting requests go through the log.
+    ///   - isForReadsOnly: whether all of them are read index requests.
+    ///   - isForLogOnly: whether all of them go through the log.
     ///   - readsBegun: the number of linearizable reads begun since startup.
     package func holds(isForReadsOnly: Bool, isForLogOnly: Bool, readsBegun: Int) -> Bool {
         switch self {
@@ -230,7 +230,7 @@ package final class Replica {
             }
         }
         guard checkRegression(message, stamp: stamp) else { return }
-        // Stop if an append conflicts with a committed entry. Skip other messages, as the check copies `RaftNode`.
+        // Stop if an append conflicts with a committed entry. Call the check only for appends: it copies `RaftNode`.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
@@ -428,7 +428,7 @@ package final class Replica {
         }
         for origin in forwards.removeAll() { fail(origin, .stopped) }
         while let request = role.leadership?.takePostponed() { reject(request.origin) }
-        // These are read-only queries, which are safe to retry.
+        // These are reads, keepalives and other lease queries, which are safe to retry.
         for waiter in reads.removeAll() { reject(waiter.origin) }
         for waiter in background.stopLeading() { reject(waiter.origin) }
         failBacklog()

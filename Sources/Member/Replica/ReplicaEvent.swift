@@ -11,7 +11,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     case leaderChanged(term: Term, leader: MemberID?)
     case membersChanged([MemberRow], removed: [UInt64])
     case corrupt(StorageError)
-    /// All corrupt pages are repaired; `restarts` says whether the process must restart anyway.
+    /// All corrupt pages are repaired; `restarts` says whether the member must nevertheless restart.
     case repaired(restarts: Bool)
     /// Log entries that were retained for lagging members are unreadable and were discarded.
     case logCorrupt(StorageError)

@@ -9,9 +9,9 @@ package enum ReplicaLimits {
     /// Key changes per request, limited by the range of sub-revisions.
     static let changesPerRequestMax = PackedRevision.changesPerRequestMax
 
-    /// Requests per batch: at about 6 us each, a batch blocks the loop for at most 3 ms.
+    /// Requests per batch; with one key change each, they block the loop for about 3 ms.
     static let requestsPerBatchMax = 512
-    /// Request bytes per batch, which keeps the batch's log entry below a few MiB.
+    /// Request bytes after which a batch takes no further request.
     static let bytesPerBatchMax = 4 << 20
     /// Key changes after which a batch takes no further request, and a turn starts no further batch.
     ///
@@ -43,7 +43,7 @@ package enum ReplicaLimits {
     static let cachedPageLoadsPerMillisecond: UInt64 = 10
     /// A turn with fewer page loads is too short to show whether the file is cached, as turns are timed in whole ms.
     static let sampledPageLoadsMin = 50
-    /// A deletion counts as one extra change for every this many bytes of its key.
+    /// The bytes of a deleted key that count as one extra change.
     ///
     /// The log has to hold the key and, for a long key, its whole row of the key index as well.
     static let keyBytesPerChange = 128
@@ -69,22 +69,22 @@ package enum ReplicaLimits {
     /// Uncommitted entry bytes above which a leader starts no batch, and unsaved bytes above which a follower accepts
     /// no entries.
     static let bytesInFlightMax = 32 << 20
-    /// The queue limit of the log and of Raft: `bytesInFlightMax` plus one batch of the maximum size.
+    /// The queue limit of the log and of Raft; it fits `bytesInFlightMax` plus one batch of the maximum size.
     static let logQueueBytesMax = 256 << 20
     /// Bytes of keys that one request may delete; the log holds each key up to twice.
     static let deletedKeyBytesMax = 96 << 20
 
-    /// Bytes of changed pages awaiting a checkpoint, above which batches are throttled.
+    /// Bytes of page versions above which batches are throttled, before `MemoryBudget.throttleBytes` adjusts it.
     ///
-    /// A throttled leader pauses between batches. One batch of 4 MiB per pause is normally less than a disk can write,
-    /// but not if every change touches a different page. So the pause doubles with each further 64 MiB, up to 1.6 s.
-    /// Batches stop entirely only at `MemoryBudget.versionBytes`.
+    /// A throttled leader pauses between batches. Checkpoints normally keep up with one batch of 4 MiB per pause, but
+    /// not if every change touches a different page. So the pause doubles with each further 64 MiB, up to 1.6 s. At
+    /// `MemoryBudget.versionBytes`, batches stop entirely.
     static let overlayBytesMax = 160 << 20
     static let overlayPauseMilliseconds: UInt64 = 100
     static let overlayShift = 26
     static let overlayDoublingsMax = 4
 
-    /// Log space that is reserved for one batch and the writes that follow from it, in case the disk fills up.
+    /// The log space that must be available before a leader starts a batch or a follower accepts entries.
     static let logReserveBytes = 8 << 20
     /// The part of `logReserveBytes` that must remain after a batch, for the log's framing and for votes.
     static let logReserveBytesAfterBatch = 1 << 20
@@ -101,7 +101,7 @@ package enum ReplicaLimits {
     /// Otherwise one pipelining client could fill the queue and get all other clients refused.
     static let lightLoadRequestsReserve = 4_000
     static let lightLoadBytesReserve = 16 << 20
-    /// A connection is lightly loaded while it has less than this waiting, which is an eighth of that reserve.
+    /// A connection is lightly loaded while its waiting requests are below both limits, about an eighth of the reserve.
     static let lightLoadRequestsMax = 500
     static let lightLoadBytesMax = 2 << 20
     /// With this many requests waiting, a connection's further ones count as a burst, which others may overtake.
@@ -142,7 +142,7 @@ package enum ReplicaLimits {
     static let receiptBytesPerEntryMax = 3 << 20
     /// Bytes of entries and receipts in one message: 19.5 MiB, to stay below the frame limit of 20 MiB.
     static let appendBytesWithReceiptsMax = 39 << 19
-    /// How long a leader waits for followers' requests to confirm its leadership for reads, instead of heartbeats.
+    /// How long a leader waits for followers' requests to confirm its leadership for reads, before it sends heartbeats.
     ///
     /// It waits only if the last such request also arrived within this time.
     static let peerRequestWaitMilliseconds: UInt64 = 4
@@ -156,7 +156,7 @@ package enum ReplicaLimits {
 
     /// A group of requests waits for more to join it only if at least this many clients are active (`Coalescer`).
     static let coalescingMin = 8
-    /// The maximum time that a group waits for more requests; the average wait is half of it.
+    /// The maximum time that a group waits for more requests.
     static let coalescingMilliseconds: UInt64 = 3
 
     /// Bytes of unconsumed events per event loop; beyond this, the loop reads the events from the store.

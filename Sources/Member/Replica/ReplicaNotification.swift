@@ -4,7 +4,7 @@
 package import Raft
 package import Storage
 
-/// A notification to the replica from a thread other than the event loops.
+/// An input to the replica that is not a request, such as a peer's message or a finished log save.
 package enum ReplicaNotification: Sendable {
     case saved(LogTicket)
     /// The log is waiting for disk space.

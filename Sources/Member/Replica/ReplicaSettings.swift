@@ -9,11 +9,11 @@ package struct ReplicaSettings: Sendable {
     package var executor: ExecutorSettings
     package var electionTimeoutMilliseconds: UInt64
     package var heartbeatMilliseconds: UInt64
-    /// Whether lost contact is detected after 2.5 heartbeat intervals, instead of after the election timeout.
+    /// Whether lost contact is detected after as few as 2.5 heartbeat intervals, instead of after the election timeout.
     ///
     /// It applies both to followers that replace their leader and to a leader that steps down for lack of a quorum.
     package var fastFailover = true
-    /// Overrides the fast failover threshold; 0 for the default.
+    /// Replaces `failoverMillisecondsMin` as the lower bound of the fast failover threshold, unless it is 0.
     package var failoverTimeoutMilliseconds: UInt64 = 0
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
@@ -31,7 +31,7 @@ package struct ReplicaSettings: Sendable {
     package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
-    /// A further limit on the entries into which a large batch is split; only the simulator sets it.
+    /// A further limit on the size of each part of a split batch; only the simulator and tests set it.
     var partBytesMax = Int.max
     /// How long requests that wait for a leader are kept (G8).
     package var requestTimeoutMilliseconds: UInt64

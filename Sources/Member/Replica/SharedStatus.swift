@@ -6,7 +6,7 @@ package import Raft
 package import Storage
 internal import Synchronization
 
-/// The replica's status; written by its loop, read by any thread.
+/// The replica's status; written mostly by its loop, and read by any thread.
 package final class SharedStatus: Sendable {
     private let atomicTerm = Atomic<UInt64>(0)
     private let atomicLeader = Atomic<UInt64>(0)
@@ -161,7 +161,7 @@ package final class SharedStatus: Sendable {
         set { atomicLearner.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether learners serve clients like followers, as with automatic membership, where one may never be promoted.
+    /// Whether learners serve clients like followers; true with automatic membership, where some may stay learners.
     ///
     /// A learner opens its client ports once it has caught up, and the leader's quorum confirms its reads and writes.
     package var learnersServe: Bool {
@@ -247,7 +247,7 @@ package final class SharedStatus: Sendable {
         set { atomicAcceptedFormat.store(newValue.version, ordering: .relaxed) }
     }
 
-    /// The sender metadata for one message, plus the receipts of its entries and any entries that its receiver lost.
+    /// The sender metadata for one message, with receipts for its entries and a note if its receiver has lost entries.
     package func stamp(for message: Message) -> SenderStamp {
         var stamp = stamp
         switch message.body {
@@ -321,7 +321,7 @@ package final class SharedStatus: Sendable {
 
     /// Writes that failed since startup, because of a storage error or the lack of a leader or quorum.
     ///
-    /// Each is counted once: by the leader if its store failed, otherwise by the member that received the request.
+    /// The leader counts those that fail in a discarded batch, and the member that received a request counts the rest.
     package var failedProposals: Int { atomicFailed.load(ordering: .relaxed) }
 
     package func countFailedProposals(_ count: Int) {

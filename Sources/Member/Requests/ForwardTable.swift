@@ -8,16 +8,16 @@ internal import Raft
 
 /// The forwarded requests whose outcome has not been delivered yet.
 ///
-/// The client may never get the leader's response if the connection breaks or the leader changes. A request is
-/// *traceable* if this member can then learn from the committed log whether it was executed (Replica+Receipts.swift).
-/// After a broken connection this also takes a *fence*, a barrier request after which the leader refuses everything
-/// that this member sent earlier (Replica+Fence.swift). A *light* request is a small one that is not part of a burst
+/// The leader's response may never come if the connection breaks or the leader changes. A request is *traceable* if
+/// this member can then learn from the committed log whether it was executed (Replica+Receipts.swift). If the leader
+/// stays, this member must also send a *fence*, a barrier request after which the leader refuses everything that this
+/// member sent earlier (Replica+Fence.swift). A *light* request is a small one that is not part of a burst
 /// (`ReplicaRequest.isLight`).
 ///
 /// Invariants:
-/// - A request stays in the table from when it is sent until its outcome is known or can no longer be learned.
+/// - A write stays in the table until its outcome is known, the outcome can no longer be learned, or it times out.
 /// - A request leaves the table once, and its sequence is never reused, so a late response matches nothing.
-/// - A write is handed back for resending only if the leader refused it, it was never sent, or the log lacks it.
+/// - A write is handed back for resending only if it was refused, never sent, or proved unexecuted by the log.
 /// - A response is held until its index is applied locally, so that the client's next read here sees that state. Only a
 ///   successful lease renewal is delivered at once. "Lease not found" is held, because the client could otherwise still
 ///   read the lease's keys here.
@@ -40,7 +40,7 @@ struct ForwardTable {
         /// Set once the leader's response may never come: the error for the client, and when it is due.
         var pendingFailure: (error: EtcdError, due: Tick)?
 
-        /// The bytes charged to the flow-control window; 0 for a request that bypassed it, so large ones do not starve.
+        /// The bytes charged to the window; 0 after a bypass, so that light requests cannot starve large ones.
         var windowBytes: Int { bypassesWindow ? 0 : request.cost }
 
         /// When the client gets `pendingFailure`; a traceable request waits until it expires.
@@ -75,7 +75,7 @@ struct ForwardTable {
     private var target: (leader: MemberID, count: Int, byteCount: Int) = (.nobody, 0, 0)
     /// Frames without any response yet: the last sequence of each, and when it was sent.
     private var unacknowledgedFrames: [(last: UInt64, sent: Tick)] = []
-    /// Forwarding pauses until this time, because no member accepted the last attempt.
+    /// Forwarding pauses until this time, because a request was refused or could not be sent.
     private var pausedUntil = Tick(milliseconds: 0)
     /// The earliest time at which a request may have to be failed; nil if no request has a pending failure.
     private(set) var nextDeadline: Tick?
@@ -432,7 +432,7 @@ struct ForwardTable {
     }
 }
 
-/// Number ranges that differ each time a member starts, so that no number from before a restart is reused.
+/// Ranges of numbers chosen by the seed of each start, so that numbers from before a restart are unlikely to recur.
 enum StartNumber {
     /// Returns the first of 2^32 numbers for one start; similar seeds give distant ranges.
     static func first(seed: UInt64) -> UInt64 {

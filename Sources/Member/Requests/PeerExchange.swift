@@ -6,7 +6,7 @@ package import Raft
 
 /// A request that a member forwards to the leader.
 package struct ForwardedRequest: Sendable {
-    /// The sender's sequence number; never reused, even after a restart.
+    /// The sender's sequence number; each start of the sender uses a new range (`StartNumber`).
     let sequence: UInt64
     let body: ReplicaRequest.Body
     let byteCount: Int
@@ -39,7 +39,7 @@ package struct ForwardedResponse: Sendable {
     /// The log index that the forwarding member must apply before it responds to its client.
     let index: LogIndex
     package let content: RequestOutcome
-    /// The leader's term, and the read round that awaits acknowledgment, if any.
+    /// The leader's term and the read round that awaits acknowledgment; both are zero if no round does.
     var sent = SenderState()
 
     package init(

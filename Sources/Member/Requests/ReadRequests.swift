@@ -45,14 +45,14 @@ struct ReadRequests {
     /// The current timeout of a read index request.
     private var retryMilliseconds = ReplicaLimits.readRetryMilliseconds
     private(set) var coalescer = Coalescer()
-    /// When another member last requested a read index.
+    /// When another member last requested a read index or forwarded a request.
     private var lastPeerRequest = Tick(milliseconds: 0)
     /// When a leader stops waiting for peers' requests to confirm its leadership, and sends heartbeats instead.
     private(set) var peerWaitDeadline: Tick?
     /// After such a wait times out, reads do not wait for peer requests again until this time.
     private var peerWaitDisabledUntil = Tick(milliseconds: 0)
 
-    /// - Parameter seed: differs between starts, so that no context is ever used twice.
+    /// - Parameter seed: differs between starts, so that a response from before a restart matches no new context.
     init(seed: UInt64) {
         counter = StartNumber.first(seed: seed)
     }

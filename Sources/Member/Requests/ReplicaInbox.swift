@@ -85,7 +85,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         unlockAndWake(unless: !awaitsSaves)
     }
 
-    /// Unlocks the monitor, and wakes the replica unless a turn is already running or scheduled.
+    /// Unlocks the monitor, and wakes the replica unless `isHeld` is set or a turn is already running or scheduled.
     private func unlockAndWake(unless isHeld: Bool = false) {
         let wakes = !isHeld && !isTurnPending
         if wakes { isTurnPending = true }

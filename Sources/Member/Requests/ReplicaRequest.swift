@@ -43,7 +43,7 @@ package struct ReplicaRequest: Sendable {
     package let byteCount: Int
     /// The identity that the request is authorized against.
     let principal: Principal
-    /// When the request times out; it is dropped if it is still queued then.
+    /// When the request times out; from then on, it may be dropped from the queue.
     package var expires = Tick(milliseconds: .max)
     /// Whether few other requests of its client connection are waiting, so it may use reserved queue capacity.
     package var isLightlyLoaded = false
@@ -58,7 +58,7 @@ package struct ReplicaRequest: Sendable {
     /// Whether this is a fence: a barrier that makes the leader refuse the sender's earlier forwarded requests.
     var isFence = false
 
-    /// Whether the request is being resent after a leader failed while handling it, possibly because of it.
+    /// Whether the request is being resent after a leader change; it may have caused the former leader's failure.
     var isRetry = false
     /// The bytes of memory that the request uses while it is queued.
     package let cost: Int
@@ -113,7 +113,7 @@ package struct ReplicaRequest: Sendable {
         case format(FormatRequest)
         /// Reads or changes the cluster's record of its backup archive.
         case archive(ArchiveRequest)
-        /// Starts online defragmentation on the leader; no caller waits for it to finish.
+        /// Starts online defragmentation if this member leads; no caller waits for it to finish.
         case defragment
         /// Asks to be notified when reads that began before this request may be served from local state (G7).
         case readIndex
@@ -139,7 +139,7 @@ package enum LoopMessage: Sendable {
     case subscribed(revision: Int64)
     /// A published batch.
     case events(EventBatch)
-    /// Events up to this revision were too large to post, so the loop must read them from the store.
+    /// Events up to this revision were not posted, so the loop must read them from the store.
     case skipped(through: Int64)
     /// A state was published after this loop called `SharedStatus.notifyOnNextPublish`.
     case published

@@ -7,7 +7,7 @@ package enum RequestOutcome: Sendable {
     /// The bytes of the response message.
     case message([UInt8])
     case failure(RPCStatus)
-    /// The receiver is not the leader and did not execute the request, so it can safely be sent to the leader.
+    /// The receiver did not execute the request, for example because it does not lead, so it can safely be resent.
     case notTaken
 
     /// Returns an `unavailable` failure for a request that was not, or may not have been, executed.

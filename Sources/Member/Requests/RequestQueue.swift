@@ -241,7 +241,7 @@ struct RequestQueue {
 
     /// Takes the requests whose clients have timed out; executing them all could keep a leader busy for hours.
     ///
-    /// - Parameter deadline: the latest expiry of any remaining request; forwarded requests arrive without an expiry.
+    /// - Parameter deadline: caps the expiry of every queued request, because forwarded requests arrive without one.
     mutating func takeExpired(now: Tick, deadline: Tick) -> [ReplicaRequest] {
         items.removeFirst(start)
         for index in items.indices { items[index].expires = min(items[index].expires, deadline) }
