@@ -1,9 +1,9 @@
 // PageStore+Read.swift: looks up the contents of a page as of a log index.
 // Belongs here: the lookup order: versions, cache, file. Never here: pinning (VFS/), eviction (PageBuffers.swift).
 // A page comes from its chain of in-memory versions if possible, and otherwise from the file or a cached copy of it.
-// Lookups take no lock, so a checkpoint may overwrite the page in the file meanwhile. Before it does, it links the old
-// bytes into the chain if any reader needs them. A reader therefore checks the chain again after it has read the page
-// from the file or the cache, and prefers what it finds there.
+// A lookup does not hold the lock while it reads, so a checkpoint may overwrite the page in the file at the same time.
+// The checkpoint first links the old bytes into the chain if any reader needs them. A reader therefore checks the chain
+// again after it has read the page from the file or the cache, and prefers what it finds there.
 
 internal import Synchronization
 
@@ -42,7 +42,7 @@ extension PageStore {
     ///
     /// Has the same preconditions as `frame(of:at:for:)`; `output` must hold a page and be 8-byte aligned.
     ///
-    /// - Parameter reader: the slot whose `pageLoads` counts a read from the file; nil for whole-database copies.
+    /// - Parameter reader: the slot whose `pageLoads` counts a read from the file; nil to count nothing.
     func copy(
         _ page: UInt32, at index: UInt64, to output: UnsafeMutableRawPointer,
         for reader: UnsafeMutablePointer<ReaderSlot>? = nil
@@ -136,8 +136,7 @@ extension PageStore {
         whileLoading()
     }
 
-    /// Retries a failed read once; a second I/O error counts as corruption, so the page is repaired from another
-    /// member.
+    /// Retries a failed read once; a second I/O error is recorded as corruption, so that the page gets repaired.
     private func retryRead(
         _ page: UInt32, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageError) {

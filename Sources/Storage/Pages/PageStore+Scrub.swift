@@ -11,7 +11,7 @@ public struct ScrubResult: Equatable, Sendable {
     public var pagesRead: Int
     /// The pages that are unreadable or fail their checksum, ascending.
     public var corruptPages: [UInt32]
-    /// The number of checksum mismatches that prove nothing, because a checkpoint is writing or will rewrite the page.
+    /// The number of pages whose failed check proves nothing, because a checkpoint may have changed them in the file.
     public var postponedPages: Int
 }
 
@@ -106,9 +106,8 @@ extension PageStore {
 
     /// Whether a checksum mismatch proves corruption on disk.
     ///
-    /// It proves nothing if the file may have changed during the read. It also proves nothing if a version of the page
-    /// is in memory: a running or interrupted checkpoint may have written that version, and the next checkpoint
-    /// rewrites the page anyway.
+    /// It proves nothing if the file may have changed during the read. Nor does it count while a version of the page is
+    /// in memory, because a running or interrupted checkpoint may have written that version.
     private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool
     {
         let slot = table[page]

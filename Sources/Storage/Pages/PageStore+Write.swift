@@ -137,8 +137,8 @@ extension PageStore {
         let isNew = page > batches.tip.pageCount
         let old = isNew ? nil : try bytes(of: page, at: batches.tip.index)
         let oldHash = isNew ? 0 : try tipHash(page)
-        // Verify the old page first. A diff against a page with a flipped bit would be replicated as valid, and the
-        // healthy members, which get a different hash from it, would look corrupt.
+        // Verify the old page first. A diff against a page with a flipped bit would be replicated as valid. Healthy
+        // members could then compute a different hash after applying it, and would look corrupt.
         if let old, PageHash.hash(page: page, old) != oldHash {
             let (corruption, isInFile) = diagnoseMemoryCorruption(page)
             // If only the cached copy was corrupt, the next read reloads the page from disk, and only this batch fails.
@@ -180,7 +180,7 @@ extension PageStore {
         }
         let hash = slot.pointee.base.hash
         // A checkpoint may be changing `base.hash`, so look in the chain again and prefer a version found there. If
-        // there is none, `hash` is current, because a checkpoint updates it before it unlinks the version.
+        // there is none, `hash` is current, because a checkpoint sets `base.hash` before the version is unlinked.
         return slot.pointee.version(at: batches.tip.index)?.header.pointee.hash ?? hash
     }
 

@@ -1,11 +1,11 @@
 // PageStore.swift: the multi-version page store under SQLite: its state and threading rules.
-// Belongs here: fields, opening, statistics. Never here: SQL, Raft, the log (WAL/).
-// Source: Docs.docc/Pages.md. There is one writer thread (the replica loop). Readers look up pages without locking, and
-// a checkpoint runs concurrently on any one thread. Shared mutable state is accessed through `withLock`.
+// Belongs here: fields, locking, statistics. Never here: SQL, Raft, the log (WAL/).
+// Source: Docs.docc/Pages.md. There is one writer thread (the replica loop). Readers find pages in memory without
+// locking, and a checkpoint runs concurrently on any one thread. Shared mutable state is accessed through `withLock`.
 // Invariants: checkpoint <= committed <= tip; no reader pins a state newer than committed; every page of a pinned state
 // is in memory or in the file. See PageStore+Invariants.swift.
 
-/// A database with versioned pages, in which one writer and many readers never wait for each other.
+/// A database with versioned pages, in which one writer and many readers never wait for each other's transactions.
 ///
 /// A batch is the page changes of one transaction. The leader seals a batch by assigning it a log index, and followers
 /// apply it. A reader pins a committed state, which keeps the page versions of that state available.
@@ -131,7 +131,7 @@ public final class PageStore: @unchecked Sendable {
     /// Bytes of the pages that SQLite has written since the last `seal`; writer thread only.
     public var pendingBytes: Int { pending.pages.count * PageLimits.pageBytes }
 
-    /// Changes the size of the cache, which shrinks when the next page is read; any thread.
+    /// Changes the size of the cache, which shrinks when the next page is loaded into it; any thread.
     public func resizeCache(to bytes: Int) {
         withLock { $0.buffers.resizeCache(to: bytes) }
     }

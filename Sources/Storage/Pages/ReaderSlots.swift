@@ -7,7 +7,7 @@
 
 internal import Synchronization
 
-/// One reader's epoch and pin, on its own cache line.
+/// One reader's epoch and pin, padded to the size of a cache line.
 struct ReaderSlot: ~Copyable {
     /// The epoch in which the reader began accessing buffers, or `idle`.
     let epoch = Atomic<UInt64>(ReaderSlot.idle)

@@ -101,7 +101,8 @@ public final class Connection {
 
     /// A closure that interrupts the running statements; any thread may call it while the connection is open.
     ///
-    /// Statements that start before those have stopped are interrupted too. If none is running, the call has no effect.
+    /// A statement that starts while an interrupted one is still running is interrupted too. If no statement is
+    /// running, the call has no effect.
     public var interrupter: @Sendable () -> Void {
         let address = UInt(bitPattern: handle)
         return { sqlite3_interrupt(OpaquePointer(bitPattern: address)) }

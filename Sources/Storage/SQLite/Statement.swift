@@ -36,8 +36,8 @@ public final class Statement {
     @inline(__always)
     private var prepared: OpaquePointer? { handle ?? prepare() }
 
-    // A failed attempt is never retried. The `bind` calls since then did nothing, so a statement that was prepared by a
-    // later attempt would run without those parameters.
+    // A failed attempt is never retried: `bind` does nothing without a handle, so a statement that was prepared by a
+    // later attempt could run with parameters missing.
     private func prepare() -> OpaquePointer? {
         guard deferredError == nil else { return nil }
         let code = sqlite3_prepare_v3(
@@ -159,7 +159,7 @@ public final class Statement {
             start: start, count: Int(sqlite3_column_bytes(handle, column)))
     }
 
-    /// The length of the bytes in a column, without reading them.
+    /// The length in bytes of a column of the current row.
     @inline(__always)
     public func count(_ column: Int32) -> Int {
         Int(sqlite3_column_bytes(handle, column))

@@ -128,7 +128,7 @@ extension StoreFile {
 
     /// Overwrites the change counter in the bytes read from page 1 with the log index of the pinned state.
     ///
-    /// SQLite drops its cache when the counter changes, and so does that exactly when the pin moves (Pages.md, trap 3).
+    /// SQLite drops its cache when the counter changes, and thus exactly when the pin moves (Pages.md, trap 3).
     private func patchChangeCounter(_ output: UnsafeMutableRawPointer, _ start: Int, _ count: Int) {
         let counter = UInt32(truncatingIfNeeded: pinned.index).bigEndian
         for offset in [24, 92] where offset >= start && offset + 4 <= start + count {
@@ -202,7 +202,7 @@ extension PageStore {
         if count == PageLimits.pageBytes, Int(bitPattern: output) & 7 == 0 {
             return try copy(page, at: index, to: output, for: reader)
         }
-        // The page could not be cached, so read it through a temporary buffer.
+        // The page could not be cached, and `copy` needs a whole aligned page, so read through a temporary buffer.
         let scratch = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.pageBytes, alignment: 64)
         defer { scratch.deallocate() }

@@ -21,7 +21,7 @@ struct StoreFile {
     var isWriter: Bool
     /// The store's `PendingPages.generation` when the writer connection was opened.
     ///
-    /// The store increments its value when this connection's cache goes stale, and reads and writes fail from then on.
+    /// Once this connection's cache goes stale, the store's generation is higher, and reads and writes fail.
     var generation: UInt64
 
     static func open(
