@@ -7,7 +7,7 @@ package enum StoreFinding: CaseIterable, Sendable {
     case none
     /// An identity and a log.
     case member
-    /// A store, and a marker that a peer has shown that its data does not match the running cluster.
+    /// A store, and a marker which records a peer's evidence that the store does not match the running cluster.
     case superseded
     /// Like `superseded`, but the store was migrated, so the peer may be the outdated side after a rollback or restore.
     case diverged

@@ -31,7 +31,7 @@ struct AuthRegistry {
 
     /// Changes the tables; later requests are checked against the new state.
     ///
-    /// - Parameter raisesRevision: whether the change affects users or roles, and so raises the auth revision (A2).
+    /// - Parameter raisesRevision: whether to increment the auth revision; false only for enabling auth (A2).
     mutating func write(
         raisesRevision: Bool = true, _ body: (AuthTable) throws(StorageError) -> Void
     ) throws(StorageError) {

@@ -11,7 +11,7 @@ package struct ChangeEvent: Sendable {
     /// The new value; empty for a deletion.
     package let value: Bytes
     package let record: KeyRecord
-    /// The revision of the key's previous change; raw value 0 if there was none.
+    /// The revision of the key's previous change; meaningless if `isCreation`.
     package let previous: PackedRevision
 
     /// Whether this put created the key; such an event never has a previous value (W8).

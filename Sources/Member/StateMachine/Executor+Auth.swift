@@ -39,7 +39,7 @@ extension Executor {
         guard try !storing({ () throws(StorageError) in try v2.isAuthEnabled() }) else {
             throw .refused(.v2AuthEnabled)
         }
-        // The auth revision stays the same, because users and roles do not change (A2).
+        // As in etcd, enabling auth keeps the auth revision, although disabling increments it (A2).
         try writeAuth(raisesRevision: false) { (table) throws(StorageError) in
             try table.setEnabled(true)
         }

@@ -1,7 +1,7 @@
 // Executor+Deletion.swift: deleting a range of keys, alone or inside a transaction.
 // Belongs here: its limits, its response, its events. Never here: revisions (KeyWriter).
-// Source: Rules.md D1-D4. A large deletion is measured first and then executed in chunks, so that it is refused before
-// it writes, and never holds a list of all its keys.
+// Source: Rules.md D1-D4. A large deletion is measured first, so that an oversized one is refused before it writes. It
+// is then executed in chunks, so that it never holds a list of all its keys.
 
 internal import Etcd
 internal import Storage

@@ -8,8 +8,8 @@ internal import Storage
 extension Executor {
     func put(_ request: PutRequest) throws(RequestFailure) -> [UInt8] {
         try admit(cost: Executor.cost(of: request))
-        // The event loop skips validation when the store is over quota, because etcd reports the quota error first
-        // (P6). So validate here too.
+        // The event loop skips validation if the put seems to exceed the quota, because etcd reports the quota error
+        // first (P6). So validate here too.
         do throws(EtcdError) {
             try request.validate()
         } catch {
@@ -35,7 +35,6 @@ extension Executor {
         let value = try request.ignoreValue ? currentValue(live) : request.value
         try storing { () throws(StorageError) in
             if request.prevKV, let live {
-                // Encode the response before the put, while the previous row's bytes are still available.
                 _ = try keys.reader.withChange(at: live.revision) { key, record, value in
                     writer.putResponse(header, previous: KeyValueView(key, record, value))
                 }

@@ -74,7 +74,7 @@ extension Executor {
         }
     }
 
-    /// Deletes the keys of a lease in their order, as long as `admit` returns true; returns whether none is left.
+    /// Deletes the keys of a lease in key order, as long as `admit` returns true; returns whether none is left.
     private func deleteKeys(
         ofLease id: Int64, while admit: (Bytes) -> Bool
     ) throws(RequestFailure) -> Bool {
@@ -129,7 +129,7 @@ extension Executor {
         var (first, count, changes) = ([Bytes](), 0, 0)
         let isWhole = try deleteKeys(ofLease: id) { key in
             changes += Self.changes(deleting: key)
-            // Use only three quarters of the page budget; the rest is for SQLite's cache and the batch's other work.
+            // Leave a quarter of the page budget for changes still in SQLite's cache and the batch's other work.
             let fits = changes <= limit && writtenBytes() < batch.budget.batchPageBytes / 4 * 3
             guard fits && !allowance.isSpent || count == 0 else { return false }
             if count < LeaseExpiry.keysMax { first.append(key) }

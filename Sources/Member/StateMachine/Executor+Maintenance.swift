@@ -33,7 +33,7 @@ extension Executor {
         try storing { () throws(StorageError) in try compactor.begin(at: revision) }
     }
 
-    /// Raises CORRUPT for this member, which blocks all further writes (M4).
+    /// Raises CORRUPT for this member (M4); `isCorrupt` says what that blocks.
     func raiseCorrupt() throws(RequestFailure) {
         let row = AlarmRow(member: identity.memberID, kind: AlarmType.corrupt.rawValue)
         try storing { () throws(StorageError) in try alarmRegistry.raise(row) }

@@ -45,7 +45,7 @@ extension Executor {
     /// Whether NOSPACE is raised, which blocks writes that grow the store (M3).
     package var isOutOfSpace: Bool { alarmRegistry.isRaised(.noSpace) }
 
-    /// Whether CORRUPT is raised, which blocks all writes except alarm changes (M4).
+    /// Whether CORRUPT is raised, which blocks most writes (M4), but not changes of alarms, auth or membership.
     var isCorrupt: Bool { alarmRegistry.isRaised(.corrupt) }
 
     /// Whether NOSPACE was raised because of the quota, and so clears automatically.

@@ -28,7 +28,7 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var maxLearners: Int
     /// Seconds that a login lives after its last use (A4).
     package var tokenTTLSeconds: UInt64
-    /// The maximum number of key changes per request; only tests lower it.
+    /// The maximum number of key changes per request; a small memory budget lowers it.
     var changesPerRequestMax: Int
     /// The newest format that this member allows the cluster to use.
     package var acceptedFormat = StoreFormat.plain
@@ -56,8 +56,9 @@ package struct ExecutorSettings: Equatable, Sendable {
 
 /// Executes requests one after another; confined to the replica loop.
 ///
-/// Each request validates before it writes, so a refused request has written nothing. Its changes are on the tip
-/// immediately and visible to the next request; responses are held until the commit.
+/// Each request validates before it writes. If one exceeds a limit after it has begun to write, the replica discards
+/// the whole batch. A request's changes are on the tip immediately and visible to the next request; responses are held
+/// until the commit.
 package final class Executor {
     let settings: ExecutorSettings
     let identity: Identity
@@ -78,7 +79,7 @@ package final class Executor {
     private var leaseIDs: LeaseIDGenerator
     var alarmRegistry: AlarmRegistry
     var memberRegistry: MemberRegistry
-    /// Returns the current state of the peers; used only by membership changes.
+    /// Returns the current state of the peers, for changes of the membership or the store format.
     ///
     /// The default reports no reachable peer, so that risky changes are refused.
     var clusterView: () -> ClusterView = { ClusterView() }
@@ -267,8 +268,8 @@ package final class Executor {
     /// Authorization comes first, so that an unauthorized write cannot raise an alarm.
     /// - Parameters:
     ///   - member: the member that received the request from its client; nil for this member.
-    ///   - isRetry: whether a leader failed while handling this request. The request may have caused that failure, so
-    ///     it now runs under much tighter limits.
+    ///   - isRetry: whether a former leader was sent this request, but neither committed it nor responded. The request
+    ///     may have crashed that leader, so it now runs under much tighter limits.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
         respondingAs member: MemberID? = nil, isRetry: Bool = false
@@ -288,7 +289,7 @@ package final class Executor {
         do throws(RequestFailure) {
             return try dispatch(body, by: principal)
         } catch .refused(.requestTooLarge), .refused(.responseTooLarge) {
-            // Only the tighter retry limits may be at fault, so report the leader change and let the client try again.
+            // The request might fit the usual limits, so report the leader change and let the client try again.
             throw .refused(.leaderChanged)
         }
     }

@@ -2,7 +2,8 @@
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
 // Why: counting SQLite steps misses the cost of large rows. One comparison with a stored key of 1 MiB takes as long as
 // 30,000 steps, even while looking up another key. Processor time is used because it excludes disk waits and pauses. On
-// a busy host it understates how long others wait, so the limit is halved once the elapsed time exceeds it.
+// a busy host it understates how long other requests wait, so a request whose elapsed time exceeds the limit gets only
+// half the processor time.
 
 internal import Etcd
 
@@ -24,7 +25,7 @@ package final class ProcessorAllowance {
     ///
     /// That is eight times their usual cost, so ordinary mass deletions never reach the limit.
     private static let changesPerMillisecond = 20
-    /// Reading the clock is a system call, so it is done only every few operations, and never for short requests.
+    /// Reading the clock is a system call, so lookups and key changes share one reading among this many operations.
     private static let operationsPerReading = 8
 
     package init(

@@ -45,7 +45,7 @@ package struct RequestKind: Equatable, Sendable {
     /// - High priority, because operators end an overload or an alarm with them: compaction, alarms, membership,
     ///   leadership transfer, and auth changes, which can lock out the offending client.
     /// - Normal priority: logins already cost a password hash and can wait. Lease lists and TTL queries keep nothing
-    ///   alive. Deletions need no reserve: over quota, puts are refused at once and so do not fill the queue.
+    ///   alive. Deletions need no reserve: over quota, refusing a put is cheap, so the queue drains quickly.
     package var isHighPriority: Bool { traits.contains(.highPriority) }
 }
 

@@ -41,7 +41,7 @@ package struct TxnView {
         workMax = reader.work + RangeLimits.txnWorkMax
     }
 
-    /// Refuses the transaction once it has used up its read budget or its processor time, as it blocks other requests.
+    /// Refuses the transaction once its read budget or processor time is used up, because other requests wait for it.
     package func admitRange() throws(RequestFailure) {
         sendHeartbeats()
         guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
@@ -143,7 +143,7 @@ package struct TxnView {
     private struct RangeSizeEstimate {
         var bytes = 0
         var hasPut = false
-        /// Ranges after a deletion are not measured, because the deleted keys will not be in them.
+        /// Ranges after a deletion are not measured, because the measurement would include the deleted keys.
         var hasDeleted = false
     }
 
@@ -165,7 +165,7 @@ package struct TxnView {
                 guard lists.hasPut, !lists.hasDeleted else { break }
                 try admitRange()
                 lists.bytes += try resultBytes(request)
-                // Check the read budget now: if execution ran out of it on the same range, the put would be written.
+                // Check the read budget again: running out of it during execution, after the put, would fail the batch.
                 try admitRange()
                 guard lists.bytes <= responseBytesMax else {
                     throw .refused(.responseTooLarge)
