@@ -7,7 +7,7 @@ internal import Glibc
 public enum StorageError: Error, Equatable, Sendable {
     /// A disk operation failed; all acknowledged writes are still durable.
     case disk(DiskError)
-    /// A file is corrupt in a way that no crash can explain; its data is never served or repaired by guessing.
+    /// A file or a received chunk is corrupt in a way that no crash can explain; its contents are never guessed.
     case corrupt(file: String, offset: UInt64, reason: String)
     /// A page of the database failed its checksum; `page` counts from 1.
     case corruptPage(page: UInt32, reason: String)
@@ -17,11 +17,11 @@ public enum StorageError: Error, Equatable, Sendable {
     case unfinished(directory: String)
     /// A store cannot be created because the directory is not empty.
     case occupied(directory: String)
-    /// The log directory and the data directory, kept apart, do not form a pair: one is missing or does not match.
+    /// The data directory and its separate log directory do not belong together, or one of them is missing.
     case logDirectoryMismatch(reason: String)
     /// Another member has a different entry at a committed index, so one of the disks was restored to an earlier state.
     case logDivergence(index: UInt64, member: UInt64)
-    /// SQLite returned an error that the request did not cause; the transaction was rolled back.
+    /// SQLite returned an error with this result code.
     case sqlite(code: Int32, message: String)
     /// The operation exceeds a size limit, and would exceed it again if retried unchanged.
     case tooLarge(what: String)

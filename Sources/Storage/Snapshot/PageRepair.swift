@@ -12,7 +12,7 @@ public final class PageRepair {
         var image: PageImage
         /// The index of the entry that produced the version that the file should hold.
         var targetIndex: UInt64
-        /// Whether a replayed entry shrank the database to end before this page; if it returns, it starts as zeros.
+        /// Whether a replayed entry truncated this page away; if the database regrows, the page starts as zeros.
         var isTruncated = false
     }
 

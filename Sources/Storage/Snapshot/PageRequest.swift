@@ -94,7 +94,8 @@ public struct PageCopies {
         do throws(StorageError) {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
-            // Omit a page that cannot be read here. The store has already recorded that corruption for its own repair.
+            // Omit a page that cannot be read here. If the file's bytes failed their checksum, the store has already
+            // recorded that for its own repair.
             if error.isTransient { throw error }
             return nil
         }

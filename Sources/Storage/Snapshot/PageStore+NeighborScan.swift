@@ -7,8 +7,8 @@ extension PageStore {
     /// Scans around known corrupt pages for more corruption; any thread.
     ///
     /// Scans 256 pages on each side of each known page, and likewise around each new checksum mismatch. A mismatch is
-    /// inconclusive if a checkpoint is writing the page or will rewrite it. Such pages extend the scan but are not
-    /// returned. Most of them changed recently, so a snapshot includes them anyway, and the next scan finds the rest.
+    /// inconclusive if a checkpoint may have written the page or will rewrite it. Such a page extends the scan but is
+    /// not returned: a snapshot includes it anyway if it changed recently, and otherwise a later scan can find it.
     /// - Parameters:
     ///   - known: pages that were found corrupt, in any order.
     ///   - mayContinue: called before each 64 KiB read; returning false stops the scan with the results so far.

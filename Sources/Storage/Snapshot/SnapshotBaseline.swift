@@ -5,7 +5,8 @@
 /// Which pages a receiver has, and as of which log index.
 ///
 /// The page numbers are divided into segments, each with a log index. The sender sends the pages that changed after
-/// their segment's index. An interrupted transfer adds a segment, because the pages that it covered are newer.
+/// their segment's index. An interrupted transfer adds a segment: the pages up to where it stopped are now as of the
+/// sender's index.
 public struct SnapshotBaseline: Equatable, Sendable {
     /// A range of pages that the receiver has as of the same log index.
     public struct Segment: Equatable, Sendable {

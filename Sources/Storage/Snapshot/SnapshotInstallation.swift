@@ -1,7 +1,7 @@
-// SnapshotInstallation.swift: installs a fully received snapshot as the database at process startup.
+// SnapshotInstallation.swift: installs a fully received snapshot as the database when a member starts.
 // Belongs here: the checks, and the order of writes and syncs. Never here: receiving (SnapshotStaging.swift).
 // Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Received pages are "staged" in a
-// separate folder, whose manifest file says whether all have arrived. Invariants: nothing is written before the whole
+// separate folder, whose manifest file says whether all have arrived. Invariants: no page is written before the whole
 // snapshot is verified. The manifest is removed last, so that an interrupted installation is repeated.
 
 /// The outcome of trying to install a snapshot at startup.
@@ -24,7 +24,7 @@ extension SnapshotStaging {
     ///   - directory: the existing directory that holds `db`, `db.pages` and `db.meta`.
     ///   - log: a newly opened log without a writer. Entries that conflict with the snapshot are removed; the term and
     ///     vote are kept.
-    /// - Returns: the outcome; a lack of disk space yields `discarded` and leaves the old database intact.
+    /// - Returns: the outcome; `discarded` also if an old database exists and has no disk space to grow.
     /// - Throws: `disk`; `corrupt` if a committed log entry conflicts with the snapshot; `incompatible` if the database
     ///   format is unsupported.
     public static func installIfComplete(
@@ -168,7 +168,7 @@ private struct SnapshotInstall {
     /// Whether an old database exists to fall back on if the snapshot cannot be installed.
     var hasDatabase: Bool { found != nil }
 
-    /// Writes the pages past the end of the old files, which allocates all the disk space that installation needs.
+    /// Writes the pages past the end of the old files, which allocates the disk space that the new database needs.
     ///
     /// Nothing in the old database is overwritten until this returns, so running out of space leaves it intact.
     /// - Returns: the number of the first page past the old end.

@@ -49,7 +49,7 @@ public final class SnapshotSource {
         {
             let page = nextPage
             nextPage += 1
-            // The store cannot free page buffers while a reader stays entered, so enter again during a long scan.
+            // Page buffers cannot be freed while this reader stays in one epoch, so renew it during a long scan.
             if page % Self.pagesPerEpoch == 0 { store.readers.enter(slot) }
             let index = store.lastChange(of: page, at: state.index)
             guard selection.needs(page, changedAt: index) else { continue }

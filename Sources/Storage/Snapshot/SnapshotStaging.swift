@@ -2,7 +2,7 @@
 // Belongs here: ordering, progress, completeness. Never here: connections, installing (SnapshotInstallation.swift).
 // Source: Docs.docc/Pages.md, "Snapshots between members", which shows why unsent pages can come from the local file.
 //   idle --begin()--> receiving --add()--> receiving --finish()--> idle, complete
-//                     receiving --begin(), or anything that throws--> idle, to resume from `baseline`
+//                     receiving --a rejected chunk--> idle; begin(), in either state, resumes from `baseline`
 // Invariant: pages are staged without gaps; once a chunk is rejected, so are all later chunks of that attempt.
 
 /// A partly received snapshot in the data directory's `incoming` folder; confined to one thread at a time.
@@ -186,10 +186,10 @@ public final class SnapshotStaging {
 
     /// Stages a chunk, and saves progress every 16 MiB.
     ///
-    /// An error ends the attempt; the next attempt resumes from `baseline`.
+    /// A rejected chunk ends the attempt; the next attempt resumes from `baseline`.
     /// - Throws: `corrupt` if the chunk is malformed or out of order. `busy` if no attempt is active. Also `busy` if
     ///   repeated attempts resent too many pages; all staged pages are then dropped and the next attempt is a full
-    ///   transfer. `disk`, which is permanent unless the disk is full.
+    ///   transfer. `disk`, which is permanent unless a write found the disk full.
     public func add(_ chunk: [UInt8]) throws(StorageError) {
         let state = try current()
         do throws(StorageError) {
@@ -240,7 +240,7 @@ public final class SnapshotStaging {
 
     /// Makes the progress so far durable; call when a connection closes.
     ///
-    /// - Throws: `disk`, which is permanent unless the disk is full.
+    /// - Throws: `disk`, which is permanent unless writing the manifest found the disk full.
     public func save() throws(StorageError) {
         if let failure { throw failure }
         guard unsavedBytes > 0 else { return }
@@ -260,7 +260,7 @@ public final class SnapshotStaging {
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {
-            // Unlike a failed sync above, a full disk is not permanent here: the old or the new manifest is intact.
+            // A full disk is not permanent here, unlike in the sync above: the old or the new manifest is intact.
             throw latch(error)
         }
         unsavedBytes = 0
@@ -279,7 +279,8 @@ public final class SnapshotStaging {
     ///   - `corrupt` if the staged and local pages do not add up to the sender's database. The snapshot is dropped, and
     ///     the next attempt is a full transfer.
     ///   - `busy` if no attempt is active, or if the local file is now newer than the snapshot, which is then dropped.
-    ///   - `disk`, permanent unless the disk is full. If the database has no space to grow, the snapshot is dropped.
+    ///   - `disk` as in `save`, or if a file cannot be read. Also `disk` if the database has no space to grow, in which
+    ///     case the snapshot is dropped.
     public func finish() throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {

@@ -1,7 +1,7 @@
 // SnapshotVerifier.swift: checks that staged pages and reused local pages together form the sender's database.
 // Belongs here: combining page hashes. Never here: reading pages, acting on the outcome.
-// Source: Docs.docc/Pages.md, "Snapshots between members". Staged pages are those received from the sender. It omits
-// only pages that have not changed since `base`, so their local copies stay valid even if a checkpoint runs meanwhile.
+// Source: Docs.docc/Pages.md, "Snapshots between members". Staged pages are those received from the sender. The other
+// pages did not change between `base` and `state`, so a local checkpoint up to `state` leaves their copies valid.
 
 /// Verifies a snapshot before it is marked complete, and again before it is installed.
 struct SnapshotVerifier {

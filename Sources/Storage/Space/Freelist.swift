@@ -1,8 +1,8 @@
 // Freelist.swift: SQLite's list of free pages, and the order in which a vacuum needs them.
 // Belongs here: trunk pages, and choosing the pages. Never here: reading and writing pages (PageStore+Freelist.swift).
-// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head.
-// If that page is free, it looks for that page, and otherwise for a free page to move the contents to. With the right
-// pages at the head, each search ends immediately.
+// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head:
+// for that page if it is free, and otherwise for a free page to move its contents to. With the right pages at the head,
+// each search ends immediately.
 
 struct Freelist {
     /// A freelist trunk page, which lists other free pages (its leaves).
@@ -73,7 +73,8 @@ struct Freelist {
 
     /// The free pages that SQLite takes off the list to shrink the file by `count` pages, in the order that it does so.
     ///
-    /// Each step takes the file's last page if that is free, or else the lowest free page, which gets its contents.
+    /// If the file's last page is free, a step takes that page. Otherwise it takes the lowest free page, and moves the
+    /// last page's contents there.
     private func consumed(count: Int) -> [UInt32] {
         var pages: [UInt32] = []
         var (low, high) = (UInt32(2), pageCount)

@@ -7,7 +7,7 @@ extension PageStore {
     /// Reorders the freelist so that an incremental vacuum finds the next `count` pages that it needs at the head.
     ///
     /// Call on the writer thread after COMMIT and before `encode` turns the batch's page changes into a log entry. The
-    /// changed freelist pages become part of that entry, and are invisible to SQL.
+    /// changed freelist pages become part of that entry; no table's contents change.
     ///
     /// - Parameter writer: the writer connection, whose cache is emptied so that it reads the new list.
     /// - Throws: the errors of `encode`, and `busy` if the writer has an active statement.
@@ -36,7 +36,7 @@ extension PageStore {
 
     private func store(_ words: [UInt32], at offset: Int, of page: UInt32) throws(StorageError) {
         var content = [UInt8](repeating: 0, count: PageLimits.pageBytes)
-        // A page that this batch added starts from zeros. It is free again, so SQLite may never have written it.
+        // If this batch added the page and freed it again, SQLite may never have written it, so start from zeros.
         if page <= batches.tip.pageCount {
             content = Array(
                 UnsafeRawBufferPointer(

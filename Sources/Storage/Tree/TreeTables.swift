@@ -105,7 +105,7 @@ public final class TreeTables {
     private let deleteEvent: Statement
     private let selectState: Statement
     private let replaceState: Statement
-    /// The statements that resolve a path of 1, 2, … components; `lookups` likewise.
+    /// The statements for paths of 1, 2, … components: `walks` for `node(at:below:)`, and `lookups` for `lookup`.
     private let walks: [Statement]
     private let lookups: [Statement]
 
