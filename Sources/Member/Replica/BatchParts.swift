@@ -1,7 +1,7 @@
 // BatchParts.swift: a batch that is too large for one log entry spans several, and takes effect only with the last.
 // Belongs here: which entries are applied, and when. Never here: splitting (PageStore+Write.swift).
 // Source: Replication.md, "Large batches". A batch's parts are proposed together, so they are consecutive entries of
-// one term. If the leader fails, only the first few may commit. The next term's first entry then voids them everywhere.
+// one term. If the leader fails, some can commit without the last; the next term's first entry voids them everywhere.
 
 internal import Etcd
 package import Raft

@@ -68,7 +68,7 @@ struct ProposedBatch {
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
 /// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or at shutdown.
-/// - A request in `retryableCalls` is removed with its response or retry, so an attempt is retried at most once.
+/// - A request leaves `retryableCalls` when it is responded to or retried, so each attempt is retried at most once.
 /// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
@@ -111,7 +111,7 @@ struct BatchPipeline {
             || nextExtraBatchAt.map { $0 <= now } ?? false
     }
 
-    /// The time from which one more batch may exceed `batchesInFlightMax`; nil at the higher, absolute limit.
+    /// When a batch beyond `batchesInFlightMax` may begin; nil once `batchesInFlightHighLatencyMax` are in flight.
     ///
     /// On a high-latency link, this saves new requests from waiting a whole round trip for an earlier commit.
     var nextExtraBatchAt: Tick? {

@@ -1,6 +1,6 @@
-// ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
+// ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space.
 // Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor),
-// the alarm (BackgroundWork). Other threads read the result from `SharedStatus`; a batch gets it at its start.
+// the alarm (BackgroundWork). A batch gets the decision at its start; `SharedStatus` shows only the local disk.
 // Source: Troubleshooting.md, "Disk full".
 
 internal import Raft

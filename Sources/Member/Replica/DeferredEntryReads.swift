@@ -1,6 +1,6 @@
 // DeferredEntryReads.swift: postponed reads of log entries that lagging members need.
 // Belongs here: which member is served next. Never here: reading the entries (Replica+Effects.swift).
-// Why: reading from disk delays heartbeats, so a turn does at most one read.
+// Why: reading from disk delays heartbeats, so each call of `beginTurn` allows only one more read.
 
 internal import Raft
 

@@ -14,7 +14,7 @@ struct LostEntries: Equatable, Sendable {
 
 /// Tracks peers' acknowledgements on a leader, and any loss of entries that a leader reported to this member.
 struct LogRegression {
-    /// For each member, the newest entry that it acknowledged while this member led and created that entry.
+    /// The newest entry that each peer has acknowledged, among the entries that this member created as leader.
     private var acknowledged: [(member: MemberID, entry: EntryID)] = []
     /// The losses that the affected members have not yet recovered from.
     private(set) var lost: [LostEntries] = []
@@ -76,9 +76,10 @@ struct LogRegression {
         return !ownLast.isAtLeastAsUpToDate(as: entry)
     }
 
-    /// Whether Raft may process a message; this member must not help elect a candidate that lacks the lost entries.
+    /// Whether Raft may process a message.
     ///
-    /// So it ignores vote requests from such candidates, and ignores votes for itself until it has the entries again.
+    /// This member must not help elect a candidate that lacks the lost entries. So it ignores vote requests from such
+    /// candidates, and ignores votes for itself until it has the entries again.
     func allows(_ body: Message.Body, ownLast: EntryID) -> Bool {
         #if SIMULATION
             if PeerBug.lostEntriesVote.isPlanted { return true }

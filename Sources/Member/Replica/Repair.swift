@@ -35,7 +35,7 @@ struct Repair {
     private(set) var corruption: Corruption?
     /// Whether applying entries has stopped until a restart, because they depend on corrupt pages.
     private(set) var isStalled = false
-    /// The number of repair requests sent to peers since this process started.
+    /// The number of repairs begun since the replica started.
     private(set) var attempts = 0
     private var nextAttempt = Tick(milliseconds: 0)
 
@@ -62,7 +62,9 @@ struct Repair {
         members.isEmpty ? nil : members[attempts % members.count]
     }
 
-    /// Advances the round-robin; call this only if a repair started, or the same member might be skipped every round.
+    /// Advances the round-robin; call this only if a repair started.
+    ///
+    /// Otherwise the same member might be skipped in every round.
     mutating func noteAttempt() { attempts += 1 }
 
     /// Records repaired pages; returns true if no corruption remains.

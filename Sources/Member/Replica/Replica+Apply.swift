@@ -59,7 +59,7 @@ extension Replica {
             guard try applyBatch(endingWith: entry, after: earlier) else { return }
             last = entry.id
             changesMembers = changesMembers || entry.kind == .membership
-            // With watches, publish after each entry, or a compaction in the next entry could delete its events unread.
+            // With watches, publish and read each batch's events now, before a later entry's compaction deletes them.
             if isWatched { try publishAppliedEntries(through: last) }
         }
         if !isWatched, last != .zero { try publishAppliedEntries(through: last) }
@@ -120,7 +120,7 @@ extension Replica {
         if let events = batch.events {
             deliver(events, revision: batch.header.revision)
         } else {
-            // Event loops that subscribed after the batch was executed read its events from the store.
+            // The batch kept no events (too many, or no subscriber at the time), so watches read them from the store.
             skip(through: batch.header.revision)
         }
         conclude(batch)

@@ -44,9 +44,9 @@ extension Replica {
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
             }
-            // Pause defragmentation while a snapshot pins old pages: it would soon fill `MemoryBudget.pinnedBytes`,
-            // which cancels the snapshot. Do not pause under the quota alarm, which defragmentation helps to clear.
-            // Puts are refused then, so nothing else would cancel a slow snapshot and end the pause.
+            // Pause defragmentation while a snapshot pins old pages: the moved pages would soon fill
+            // `MemoryBudget.pinnedBytes` and so cancel the snapshot. Under the quota alarm, defragment anyway to help
+            // clear it. Puts are refused then, so they would not cancel a slow snapshot and end the pause.
             if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
                 background.pauseDefragmentation(now: now)
             }
@@ -246,7 +246,7 @@ extension Replica {
     /// If there are other voters, even a batch without changes is proposed: its commit proves that this member still
     /// leads, so that what the batch read was not stale.
     ///
-    /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted entries.
+    /// - Returns: false if Raft refused, because of a leadership transfer or too many uncommitted or unapplied entries.
     private func propose(
         _ encoded: EncodedBatch, _ responses: [ProposedBatch.Response], from executor: Executor
     ) throws(StorageError) -> Bool {

@@ -5,17 +5,17 @@
 //
 //   detected --(leader)--> transfers leadership
 //   detected --> fetches these pages --> continues, or restarts if it was stalled
-//            --(no member has that version)--> fetches a snapshot with them --> restarts
-//            (the chosen member cannot serve them)--> tries the next member
-//   detected --(no other member has the data)--> alarm CORRUPT
-//            (a committed entry cannot be applied)--> exits, because it would serve stale data
+//                  \--(the chosen member lacks that version)--> fetches a snapshot with them --> restarts
+//                  \--(the transfer fails)--> tries the next member
+//   detected --(single-node cluster)--> alarm CORRUPT
+//   detected --(single-node cluster, a committed entry cannot be applied)--> exits rather than serve stale data
 //
 // The alarm CORRUPT blocks all writes in the cluster (Rules.md M4), so it is not raised if other members have the data.
 // Only this member is then affected: /readyz fails, a metric and the log report the corruption, and the member serves
 // no corrupt data. The repair clears all of these.
 //
-// Every entry carries the hash of the whole database after it, so that each member compares itself with the
-// leader at every entry it applies.
+// A database that differs from the leader's counts as corrupt too. To detect that, each entry's page changes carry the
+// hash of the whole database, which a member compares with its own when it applies them.
 
 internal import Raft
 package import Storage
@@ -24,7 +24,7 @@ extension Replica {
     /// The known corruption in the database, until it is repaired or the process restarts with a good copy.
     var corruption: Corruption? { repair.corruption }
 
-    /// Records corruption; the repair starts in a later turn.
+    /// Records corruption, so that the next `repairIfDue` acts on it.
     package func noteCorruption(_ more: Corruption, because error: StorageError) {
         guard repair.add(more, now: now) else { return }
         status.hasLocalCorruption = true

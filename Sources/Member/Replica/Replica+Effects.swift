@@ -66,8 +66,8 @@ extension Replica {
 
     /// Reads older entries from disk for a lagging member.
     ///
-    /// Raft repeats a request at once if it returns no entries, which could loop forever. So if the entries were
-    /// removed from the log, Raft is told that first. If they are not yet on disk, the request is deferred.
+    /// If Raft is given no entries, it repeats the request at once, which could loop forever. So Raft is first told of
+    /// entries that were removed from the log, and a request for entries that are not yet on disk is deferred.
     private func load(_ request: EntriesRequest) throws(StorageError) {
         guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue

@@ -8,9 +8,9 @@
 //                '-- not taken, or not ----'  \--outcome stays unknown--------> call fails
 //                    in the log
 //
-// A request with an unknown outcome is never resent, as it may have executed. Lease queries are idempotent, so they are
-// resent. The leader's response is held until this member has applied the state that it reflects, unless it is a
-// successful keepalive, which does not depend on local state.
+// A request with an unknown outcome may have executed, so it is not resent, except for an idempotent lease query. This
+// member holds the leader's response until it has applied the state that the response reflects. The response to a
+// successful keepalive is not held, because it does not depend on local state.
 //
 // A receipt is a record, replicated with a log entry, that the entry holds a given request. A fence is a barrier
 // request that makes the leader refuse the sender's earlier requests. A read round is a number that a follower echoes

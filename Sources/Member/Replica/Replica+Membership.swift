@@ -42,7 +42,7 @@ extension Replica {
         }
     }
 
-    /// Returns whether a peer's data belongs to this cluster incarnation, or either incarnation is still unknown.
+    /// Returns whether a peer's data belongs to this cluster incarnation; true if either incarnation is still unknown.
     ///
     /// Members that lost their disks while the rest were down can bootstrap the cluster again, with the same ID.
     /// Without this check, Raft would merge the two clusters and discard the data of the one with the lower term.
@@ -147,7 +147,7 @@ extension Replica {
                 byteCount: 256, principal: .member))
     }
 
-    /// Returns whether the executor would accept a promotion of this member (Executor+Cluster.swift).
+    /// Returns whether the executor would accept a promotion of the learner in `row` (Executor+Cluster.swift).
     private func isPromotable(_ row: MemberRow) -> Bool {
         let view = clusterView
         guard view.isCaughtUp(row.id), !row.clientURLs.isEmpty else { return false }

@@ -6,7 +6,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Returns whether the log and memory can hold a message's entries, if any, and the writes that follow from them.
+    /// Returns whether the log and memory have space for a message's entries; true for any message but an append.
     func hasCapacity(for body: Message.Body) -> Bool {
         guard case .append(_, let entries, let commit) = body else { return true }
         let bytes =
@@ -36,8 +36,8 @@ extension Replica {
     /// The cause is a corrupt database, or entries refused for lack of memory or space or because the disk is behind.
     /// A member that still applies entries, however slowly, is not stalled.
     func checkForStall() {
-        // Without a leader, nobody resends the refused entries, so this member could not notice that it has space
-        // again. Only the timer is reset; `status.isStalled` keeps its value.
+        // Time without a leader does not count: nobody resends the refused entries then, so this member cannot notice
+        // that it has space again. Only the timer is reset; `status.isStalled` keeps its value.
         guard node.leader != nil else { return stallDetector.reset() }
         var isStalled = false
         if isLeading {

@@ -9,7 +9,7 @@ internal import Storage
 extension Replica {
     /// Opens a writer on the tip; returns false if a corrupt page prevents that.
     ///
-    /// The member then executes no requests until it has transferred leadership or the page is repaired.
+    /// Without a writer, the member executes no requests until it has transferred leadership or the page is repaired.
     func openTipUnlessCorrupt(
         with carriedState: Executor.CarriedState? = nil
     ) throws(StorageError) -> Bool {

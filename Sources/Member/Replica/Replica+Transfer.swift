@@ -67,7 +67,7 @@ extension Replica {
 
     /// Responds to the callers that wait for a leadership transfer.
     ///
-    /// - Parameter leader: the new leader; nil if this member still leads.
+    /// - Parameter leader: the new leader; nil if the transfer failed or timed out.
     private func endTransfer(leader: MemberID?) {
         for caller in transfers.end() {
             if caller.target == leader {
