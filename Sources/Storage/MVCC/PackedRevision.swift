@@ -4,8 +4,8 @@
 
 /// The position of a change in the history: main revision in the high 43 bits, sub-revision in the low 20.
 ///
-/// As in etcd, the main revision numbers the write requests, and the sub-revision numbers the changes within one
-/// request. Packed values sort like (main, sub) pairs. 0 means "none".
+/// As in etcd, each request that changes keys gets the next main revision, and its changes get consecutive
+/// sub-revisions. Packed values sort like (main, sub) pairs. 0 means "none".
 public struct PackedRevision: Hashable, Comparable, Sendable {
     package static let subBits: Int64 = 20
     /// The maximum number of changes in one request.

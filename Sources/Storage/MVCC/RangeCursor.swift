@@ -28,7 +28,7 @@ public final class RangeCursor {
     private var oldValueCount = 0
     private(set) var isDone = false
     private var rowCount = 0
-    /// A scan adds its cost to `KeyReader.work` every this many rows, so that budgets notice a long scan.
+    /// The number of rows between two updates of `KeyReader.work` during a scan, so that budgets notice a long scan.
     static let rowsPerWorkUpdate = 1_024
     // When this budget runs out, `next` calls `mayContinue` and starts a new one.
     private var budget: ReadBudget

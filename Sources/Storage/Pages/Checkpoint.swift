@@ -78,7 +78,7 @@ public final class Checkpoint {
         try store.files.hasSpace(for: target)
     }
 
-    /// Writes about `pages` pages or performs one sync; returns true when the checkpoint is complete.
+    /// Does the next step, which writes at most `pages` pages or checksums and may sync; returns true when complete.
     ///
     /// - Throws: `disk(.full)` if a write ran out of space, or `corruptPage` if the file's old copy of a page, which a
     ///   reader still needs, cannot be read. In these two cases, drop this checkpoint and begin another later. Any

@@ -117,7 +117,7 @@ struct EntryBuffer: ~Copyable {
         capacity = size
     }
 
-    /// Makes LZ4 skip incompressible (already compressed or random) values four times as fast.
+    /// Makes LZ4 search for matches in larger steps, to pass incompressible (compressed or random) values faster.
     private static let lz4Acceleration: Int32 = 4
 
     /// Builds an entry from `header` and the first `count` bytes of this buffer, compressed if that saves space.

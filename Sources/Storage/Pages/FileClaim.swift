@@ -6,7 +6,7 @@ struct FileClaim {
     /// The state of the last completed checkpoint; a running checkpoint may have written newer pages.
     private(set) var base: StoreState
     private(set) var isTaken = false
-    /// Whether checkpoints are paused while a snapshot is fetched, which is useless if the file advances past it.
+    /// Whether checkpoints are paused, to keep the file from advancing past a snapshot that is fetched for a repair.
     private var areCheckpointsPaused = false
     /// The first failed write or sync; every later claim fails with this error.
     private var failure: StorageError?

@@ -92,7 +92,7 @@ struct FramePool: ~Copyable {
 }
 
 extension PageStore {
-    /// Gives the system back the memory of page buffers that have been unused since the last call; any thread.
+    /// Frees the memory of page buffers that have been unused since the last call; any thread.
     public func releaseIdleMemory() {
         var idle = withLock { $0.buffers.takeIdle() }
         guard !idle.isEmpty else { return }

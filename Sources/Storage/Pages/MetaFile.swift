@@ -98,8 +98,8 @@ final class MetaFile: @unchecked Sendable {
 
     /// Durably writes a state over the older slot.
     ///
-    /// If the state has an older format than the other slot, it is written to both. An older release refuses the file
-    /// as long as either slot has a format that it does not know.
+    /// A state with an older format than the other slot's is written to both slots, because an older release refuses
+    /// the file as long as either slot has a format that it does not know.
     func store(_ state: StoreState) throws(StorageError) {
         try write(state)
         if formats.contains(where: { $0 > state.header.format }) { try write(state) }

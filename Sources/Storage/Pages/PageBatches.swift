@@ -81,7 +81,7 @@ struct PageBatches {
         return batches.removeFirst().pages
     }
 
-    /// Merges each run of consecutive published batches, unless a reader has pinned (is reading) a state between them.
+    /// Merges consecutive published batches, but not across a state that a reader has pinned (is reading).
     ///
     /// Batches are kept until the oldest reader is past them. Without merging, a slow reader would retain one batch per
     /// entry, all to be processed at once when it finishes. A merged batch lists each of its pages only once.

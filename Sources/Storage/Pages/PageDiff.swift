@@ -7,9 +7,9 @@
 internal import Glibc
 
 enum PageDiff {
-    /// An upper bound on the output of `encode`; the worst case is one range, with its length and gap, every 9 bytes.
+    /// A generous upper bound on the output of `encode`; the worst case, a fully changed page, is a page plus 4 bytes.
     static let bytesMax = PageLimits.pageBytes * 2
-    /// A run of at least this many unchanged bytes ends a range; a shorter run is cheaper to include in the range.
+    /// A run of at least this many unchanged bytes ends a range; a shorter run is included in the range.
     private static let gapMin = 8
     /// Pages are compared in blocks of this size with `memcmp`, and differing blocks then word by word.
     private static let blockBytes = 256

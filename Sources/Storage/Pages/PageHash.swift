@@ -1,8 +1,8 @@
 // PageHash.swift: a 64-bit checksum of a page's contents and page number.
 // Belongs here: the hash function. Never here: where hashes are stored.
 // The page's 8-byte words are folded into eight accumulators (lanes). Changing either input of `step` alone always
-// changes its result, so an error within one aligned word is always detected. Any other error is missed with
-// probability 2^-64. The hash is not cryptographic.
+// changes its result, so an error within one aligned word is always detected. Errors in several words can cancel out;
+// for random bytes the probability is about 2^-64. The hash is not cryptographic.
 
 enum PageHash {
     private static let factor: UInt64 = 0xD6E8_FEB8_6659_FD93

@@ -11,9 +11,7 @@ public enum PageLimits {
     public static let pagesMax = 1 << 28
     /// The memory that the page table uses for each page.
     public static let tableBytesPerPage = MemoryLayout<PageSlot>.stride
-    /// The maximum number of concurrent readers, counting snapshots and checkpoints: 16 for each of 256 event loops.
-    ///
-    /// Each uses one 64-byte cache line.
+    /// The maximum number of concurrent readers, counting snapshots and checkpoints; each uses one 64-byte cache line.
     public static let readersMax = 4096
     /// The maximum size of a log entry's page changes before compression, and therefore also after it.
     public static let entryBytesMax = 1 << 26
@@ -54,7 +52,7 @@ public enum PageLimits {
     static let loadsPerCallback = 50
     /// SQLite VM steps between two calls of `PageStore.whileBusy`: about eight short statements.
     static let stepsPerBusyCall: Int32 = 256
-    /// The size of a reader's private SQLite cache, used only for page 1 and when the shared cache is full.
+    /// The size of a reader's private SQLite cache, used only for page 1 and for pages that the shared cache refuses.
     static let readerCacheKiB = 512
     /// The average number of pages that the invariant check visits per `publish`, in debug and simulation builds.
     static let checkedPagesMax: UInt32 = 64
@@ -64,7 +62,7 @@ public enum PageLimits {
     static let snapshotSegmentsMax = 64
     /// The maximum number of corrupt pages that a receiver can request by number; beyond that it requests all pages.
     static let snapshotWantedMax = 4096
-    /// Bytes of received snapshot pages between two saves of progress; at most this much is resent after a crash.
+    /// Bytes of received snapshot pages between two saves of progress; up to about this much is resent after a crash.
     static let stagingSaveBytes = 16 << 20
     /// A snapshot receiver starts over once it has stored this many times as many pages as the database has.
     ///

@@ -1,7 +1,8 @@
 // PageStore+Apply.swift: applies entries from the leader or the local log directly to pages, without SQL.
 // Belongs here: patching, verification, finishing recovery. Never here: which entries are committed.
-// An entry is fully verified before anything changes, so a bad entry leaves the store unchanged. Redo is the replay of
-// the local log at startup. It also restores the pages that an interrupted checkpoint may have torn.
+// An entry is verified before anything changes, so a bad entry leaves the store unchanged. Redo is the replay of the
+// local log at startup. It also restores the pages that an interrupted checkpoint may have torn, and verifies the
+// database hash only once they are restored.
 
 extension PageStore {
     /// Applies an entry to the tip and verifies that the result matches the leader's; writer thread only.
@@ -130,9 +131,9 @@ extension PageStore {
     ///
     /// Call on the writer thread after applying and publishing the last entry known to be committed. `apply` runs the
     /// same check when it reaches an entry past the checkpoint. Does nothing if no checkpoint was interrupted.
-    /// - Throws: `corruptPage` if a page does not have the hash that the checkpoint logged for it (its intent), which a
-    ///   crash alone cannot cause; `corrupt` if the log ends before the checkpoint. In both cases the database must be
-    ///   replaced with a healthy copy.
+    /// - Throws: `corruptPage` if a page does not have the hash in the checkpoint's intent, which a crash alone cannot
+    ///   cause; `corrupt` if the database hash is wrong or the log ends before the checkpoint. In all cases the
+    ///   database must be replaced with a healthy copy.
     public func finishRecovery() throws(StorageError) {
         guard let recovery else { return }
         guard batches.tip.index >= recovery.state.index else {
@@ -162,8 +163,8 @@ extension PageStore {
             throw .corrupt(
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
-        // Only the intent's pages are now verified. Pages that the checkpoint was to truncate stay marked as possibly
-        // torn, which is harmless because the database no longer contains them.
+        // Clear the mark "possibly torn" only on the intent's pages, which are now verified. Pages that the checkpoint
+        // was to truncate keep it, which is harmless because the database no longer contains them.
         withLock { _ in
             for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
         }

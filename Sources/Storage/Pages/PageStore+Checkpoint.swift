@@ -1,8 +1,9 @@
 // PageStore+Checkpoint.swift: how a checkpoint updates page versions and the cache while readers are active.
 // Belongs here: steps under the store's lock. Never here: writing and syncing files (Checkpoint.swift).
 // A reader pins a log index, and looks for a page first in the page's chain of in-memory versions, then in the file.
-// Readers never block: before a page is overwritten in the file, its old bytes (its image) are linked into the chain if
-// a reader of an older state may need them. The new version stays in the chain until no such reader is left.
+// Readers do not wait for the writes: before a page is overwritten in the file, its old bytes (its image) are linked
+// into the chain if a reader of an older state may need them. The new version stays in the chain until no such reader
+// is left.
 
 extension PageStore {
     /// Begins a checkpoint at the committed state; any thread, one at a time.
@@ -158,8 +159,8 @@ extension PageStore {
             let oldest = readers.oldestPin(atMost: target.index)
             for page in pages { shared.residual.add(page, table[page]) }
             shared.releaseResidual(oldest: oldest, table)
-            // A reader may have finished since the last `collect`, so that its old versions are still linked and kept
-            // these pages from being released. Make the next `collect` try again after it has unlinked them.
+            // If a reader has finished since the last `collect`, its old versions are still linked, and have kept these
+            // pages from being released. So make the next `collect`, which unlinks those versions, try again.
             shared.residual.forceRetry()
             shared.reclaim(readers)
         }

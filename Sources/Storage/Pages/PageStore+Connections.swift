@@ -96,8 +96,8 @@ public final class StoreReader {
 
     /// Declares that the reader holds no pointers into page buffers, so that the store can reuse unlinked buffers.
     ///
-    /// The open transaction keeps its pinned state, and the store keeps only the old page versions that this state
-    /// needs. No statement may be active, because an active statement holds pointers into page buffers.
+    /// The open transaction keeps its pinned state, and the page versions that this state needs stay in memory. No
+    /// statement may be active, because an active statement holds pointers into page buffers.
     public func suspend() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.leave(file.pointee.slot) }
     }
@@ -107,8 +107,8 @@ public final class StoreReader {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.enter(file.pointee.slot) }
     }
 
-    /// Whether the open transaction retains more than `overlayBytesMax` of page versions; see
-    /// `SnapshotSource.isTooOld`.
+    /// Whether the pinned state predates the newest checkpoint while the store's page versions exceed
+    /// `overlayBytesMax`.
     public func isTooOld(overlayBytesMax: Int) -> Bool {
         guard let pinned else { return false }
         return file.pointee.store._withUnsafeGuaranteedRef {
