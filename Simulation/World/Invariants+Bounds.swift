@@ -1,6 +1,6 @@
 // Invariants+Bounds.swift: checks that a member's queues and caches stay within their limits.
 // Belongs here: checking a member's counters after each turn. Never here: the limits (ReplicaLimits, LogOptions).
-// Source: Architecture.md, "Invariants", 10.
+// Source: Architecture.md, "Invariants", 11.
 //
 // Simulations are too small to fill most queues, so an empty queue must also report zero bytes. This catches a leaking
 // byte counter, which would eventually reject every request.

@@ -1,7 +1,7 @@
 // Replica+Batch.swift: executes queued requests as one SQLite transaction, and proposes the result to Raft.
 // Belongs here: when a batch may start, the transaction, proposing. Never here: what a request does (Executor), failed
 // batches (Replica+Rollback.swift).
-// Source: Architecture.md, "The write path", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
+// Source: Architecture.md, "The write path", 3 to 5; Docs.docc/Pages.md, "SQLite's traps", 1.
 
 internal import Calls
 internal import Etcd

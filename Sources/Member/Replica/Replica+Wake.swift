@@ -1,6 +1,6 @@
 // Replica+Wake.swift: when the replica must wake next, and which inputs may wait until then.
 // Belongs here: deadlines and request coalescing. Never here: the work itself (Replica.swift).
-// Source: Architecture.md, "The write path", 3 and 4. A coalesced request waits in the replica's inbox without waking
+// Source: Architecture.md, "The write path", 2 and 3. A coalesced request waits in the replica's inbox without waking
 // the replica, so that it is processed together with later requests.
 
 internal import Raft

@@ -1,6 +1,6 @@
 // RequestQueue.swift: the queue of waiting requests, and its admission control.
 // Belongs here: ordering, byte accounting, admission. Never here: executing requests.
-// Source: Rules.md G14; Architecture.md, "The write path", 3. High-priority requests, which keep an overloaded cluster
+// Source: Rules.md G14; Architecture.md, "The write path", 2. High-priority requests, which keep an overloaded cluster
 // working (keepalives, clearing alarms, membership changes), have reserved capacity. So do lightly loaded connections,
 // those with few requests waiting, so that one client that fills the queue cannot shut out the rest.
 

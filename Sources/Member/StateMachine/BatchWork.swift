@@ -1,6 +1,6 @@
 // BatchWork.swift: estimates how long the executing batch has run, in units of the time that one key change takes.
 // Belongs here: the estimate, and when heartbeats are due. Never here: sending them (Executor).
-// Source: Architecture.md, "The write path", 4: changes, reads and responses all count toward a batch's limit.
+// Source: Architecture.md, "The write path", 3: changes, reads and responses all count toward a batch's limit.
 
 struct BatchWork {
     /// The writer connection's cumulative read counters.

@@ -1,6 +1,6 @@
 // Executor.swift: executes requests on the tip, inside the open transaction of a batch.
 // Belongs here: state shared by all requests, dispatch. Never here: Raft, durability, threads (Replica.swift).
-// Source: Architecture.md, "The write path", 4; Rules.md G2-G4.
+// Source: Architecture.md, "The write path", 3; Rules.md G2-G4.
 
 internal import Etcd
 package import Raft

@@ -1,6 +1,6 @@
 // RouterCancellationTests.swift: calls that the server cancels, and the state that must be released.
 // Belongs here: bad messages, no leader, full queues. Never here: what a method answers (the services' own tests).
-// Source: Rules.md G9, W13; Architecture.md, "Invariants", 10.
+// Source: Rules.md G9, W13; Architecture.md, "Invariants", 11.
 
 import Raft
 import Storage

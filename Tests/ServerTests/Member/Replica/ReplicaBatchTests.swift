@@ -1,7 +1,7 @@
 // ReplicaBatchTests.swift: how much one batch takes, what becomes of one that is void, and when none is begun.
 // Belongs here: many changes, large entries, leases with many keys, work that fails beside requests. Never here: what a
 // request does (ExecutorTests).
-// Source: Compatibility.md, "Limits"; Architecture.md, "The write path", 4.
+// Source: Compatibility.md, "Limits"; Architecture.md, "The write path", 3.
 
 import Storage
 import Testing

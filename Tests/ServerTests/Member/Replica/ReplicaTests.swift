@@ -1,6 +1,6 @@
 // ReplicaTests.swift: what leaves the replica when, and what it does when the store fails.
 // Belongs here: one member stepped by hand. Never here: crashes (ReplicaCrashTests), leases and
-// compaction (ReplicaBackgroundTests). Source: Architecture.md, "Invariants", 3, 4 and 10.
+// compaction (ReplicaBackgroundTests). Source: Architecture.md, "Invariants", 3, 4 and 11.
 
 import Storage
 import Testing
