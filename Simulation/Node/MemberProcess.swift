@@ -215,7 +215,7 @@ final class MemberProcess: MemberHost {
 
     /// Reports that a condition for serving clients is met.
     func allow(_ reason: ClientGate.Condition) {
-        gate.allow(reason)
+        gate.record(reason)
         checkGate()
     }
 
@@ -347,7 +347,7 @@ extension ReplicaSettings {
         // Safe because the world runs on one thread and outlives its processes.
         nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
         readClocks = { node.clocks(at: world.now) }
-        keep(to: setup.memoryBudget(at: node.machine))
+        constrain(to: setup.memoryBudget(at: node.machine))
         executor.quotaBytes = world.quotaBytes
         heartbeatMilliseconds = setup.heartbeatMilliseconds
         loopCount = setup.loopCount

@@ -52,14 +52,14 @@ package enum ForcedCluster {
     /// Whether the flag was already applied and has been passed at every start since.
     package static func isApplied(in directory: DataDirectory) throws(CommandError) -> Bool {
         try onDisk(of: directory) { (disk) throws(DiskError) in
-            try disk.exists(directory.forcedMark)
+            try disk.exists(directory.forcedMarkerPath)
         }
     }
 
     /// Records that the flag was applied, so that later starts keep the members added since.
     package static func markApplied(in directory: DataDirectory) throws(CommandError) {
         try onDisk(of: directory) { (disk) throws(DiskError) in
-            try disk.replace(directory.forcedMark, with: markText)
+            try disk.replace(directory.forcedMarkerPath, with: markText)
         }
     }
 
@@ -67,7 +67,7 @@ package enum ForcedCluster {
     package static func clearMark(in directory: DataDirectory) throws(CommandError) {
         guard try isApplied(in: directory) else { return }
         try onDisk(of: directory) { (disk) throws(DiskError) in
-            try disk.remove(directory.forcedMark)
+            try disk.remove(directory.forcedMarkerPath)
             try disk.syncDirectory(directory.path)
         }
     }

@@ -21,7 +21,7 @@ import Testing
         var cut: [UInt32] = []
         while let page = pending.takeTruncated() { cut.append(page) }
         #expect(cut == [4, 3] && pending.pages == [1])
-        pending.encode(PageBatch(state: .empty, pages: [1]))
+        pending.setEncoded(PageBatch(state: .empty, pages: [1]))
         #expect(pending.encoded?.pages == [1])
         #expect(pending.sealed(index: 3, term: 2).state.index == 3)
         pending.clear(pageCount: 7)
@@ -61,15 +61,15 @@ import Testing
         claim.advance(Self.state(index: 4, pageCount: 1))
         claim.release()
         #expect(claim.base.index == 4)
-        claim.hold(true)
-        #expect(try !checkpoint() && !claim.isTaken)
+        claim.setCheckpointsPaused(true)
+        #expect(try !checkpoint() && !claim.isClaimed)
         #expect(try checkpoint(isPressing: true))
         claim.release()
         try claim.takeForRepair()
         claim.release()
         let failure = claim.fail(.corrupt(file: "db", offset: 0, reason: "first"))
         #expect(claim.fail(.corrupt(file: "db", offset: 0, reason: "second")) == failure)
-        claim.hold(false)
+        claim.setCheckpointsPaused(false)
         #expect(throws: failure) { try checkpoint() }
     }
 
@@ -83,7 +83,7 @@ import Testing
             buffers.push(frame, table[1])
         }
         let oldest = table[1].pointee.version(at: 1)
-        buffers.retireBelow(table[1], 2)
+        buffers.retireOlderVersions(table[1], 2)
         var counts = (buffers.versionCount, buffers.retiredCount)
         #expect(counts == (2, 1))
         #expect(table[1].pointee.version(at: 1) == nil)

@@ -83,11 +83,11 @@ import TestSupport
         for index in 2...100_001 as ClosedRange<UInt64> {
             rig.store.publish(through: index, term: 1)
         }
-        let kept = rig.store.withLock { $0.states.count }
+        let kept = rig.store.withLock { $0.retiredStates.count }
         #expect(kept == 100_000)
         try reader.connection.execute("COMMIT")
         rig.store.collect()
-        let left = rig.store.withLock { $0.states.count }
+        let left = rig.store.withLock { $0.retiredStates.count }
         #expect(left == 0)
 
         // Whoever looked at the second here would free it: they are out of order.

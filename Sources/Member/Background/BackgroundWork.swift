@@ -13,9 +13,9 @@ struct DueWork {
     /// Leases to checkpoint, which means to persist their remaining TTL.
     var checkpoints: [Int64] = []
     /// Keepalive responses that wait for the checkpoints.
-    var renewed: [ProposedBatch.Response] = []
+    var renewalResponses: [ProposedBatch.Response] = []
     /// Responses to keepalives for expired leases; each waits until its lease is revoked.
-    var late: [(lease: Int64, response: ProposedBatch.Response)] = []
+    var lateKeepAlives: [(lease: Int64, response: ProposedBatch.Response)] = []
     var compactTo: Int64?
     var compacts = false
     var defragments = false
@@ -33,8 +33,9 @@ struct DueWork {
     init(takenFrom former: BackgroundWork? = nil) { self.former = former }
 
     var isEmpty: Bool {
-        expired.isEmpty && expiredLogins.isEmpty && checkpoints.isEmpty && renewed.isEmpty
-            && late.isEmpty && compactTo == nil && !compacts && !defragments && !reclaimsSpace
+        expired.isEmpty && expiredLogins.isEmpty && checkpoints.isEmpty && renewalResponses.isEmpty
+            && lateKeepAlives.isEmpty && compactTo == nil && !compacts && !defragments
+            && !reclaimsSpace
             && !rewritesValues && initialFormat == nil
             && diskAlarm == nil && !clearsQuotaAlarm && !raisesCorrupt
     }
@@ -215,7 +216,7 @@ struct BackgroundWork {
         if nextLeaseCheck <= now, isLate || executor.leases.nextDeadline.map({ $0 <= now }) == true
         {
             if !isCorrupt { due.expired = expiry.takeExpired(now: now, from: &executor.leases) }
-            swap(&due.late, &keepAlivesAwaitingRevocation)
+            swap(&due.lateKeepAlives, &keepAlivesAwaitingRevocation)
             nextLeaseCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
         if nextLoginCheck <= now, let end = executor.logins.clock.nextDeadline, end <= now {
@@ -226,7 +227,7 @@ struct BackgroundWork {
         if !urgentCheckpoints.isEmpty || nextLeaseCheckpoint <= now {
             due.checkpoints = takeCheckpoints(now: now, leases: &executor.leases)
         }
-        swap(&due.renewed, &renewalsAwaitingCheckpoint)
+        swap(&due.renewalResponses, &renewalsAwaitingCheckpoint)
         if let step = nextCompactionStep, step <= now {
             due.compacts = true
             nextCompactionStep = nil
@@ -273,7 +274,7 @@ struct BackgroundWork {
         putBack(due)
         // The waiting keepalives get the batch's error, so drop their responses.
         renewalsAwaitingCheckpoint = []
-        if !due.late.isEmpty { keepAlivesAwaitingRevocation = [] }
+        if !due.lateKeepAlives.isEmpty { keepAlivesAwaitingRevocation = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
         expiry.failed(due.expired, isTooLarge: isTooLarge, now: now)
@@ -308,7 +309,7 @@ struct BackgroundWork {
     ) throws(RequestFailure) {
         try expire(due.expired, on: executor, output: output)
         if !due.expiredLogins.isEmpty { try executor.endLogins(due.expiredLogins) }
-        responses += due.renewed
+        responses += due.renewalResponses
         respondToLateKeepAlives(due, on: executor, responses: &responses)
         for id in due.checkpoints { try executor.checkpoint(id) }
         // An operator may have chosen a format in the same batch.
@@ -364,7 +365,7 @@ struct BackgroundWork {
     private mutating func respondToLateKeepAlives(
         _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) {
-        for waiter in due.late {
+        for waiter in due.lateKeepAlives {
             // Respond if the lease is gone. An unexpired lease with this ID is a new one, granted after the revocation.
             guard let lease = executor.leases[waiter.lease], lease.deadline <= executor.now else {
                 responses.append(waiter.response)

@@ -28,7 +28,7 @@ package struct ClusterSearch: Sendable {
         let isOwned = try directory.identity() != nil
         let hasData = try isOwned ? true : directory.hasData()
         guard wasRemoved || !hasData else { return nil }
-        let hasLostData = try wasRemoved ? true : directory.wasRefused()
+        let hasLostData = try wasRemoved ? true : directory.wasBootstrapRefused()
         participant = BootstrapParticipant(
             name: name, peerURLs: peerURLs, processNonce: processNonce, hasLostData: hasLostData)
         self.directory = directory

@@ -55,7 +55,7 @@ package struct DesiredMembership: Sendable {
         let ordered = members.sorted { Self.isBefore($0, $1) }
         var freeSlots = declared.count
         return ordered.filter { member in
-            guard !isStopped(member), freeSlots > 0 else { return true }
+            guard !isOutsideStatefulSet(member), freeSlots > 0 else { return true }
             freeSlots -= 1
             return false
         }.reversed()
@@ -88,7 +88,7 @@ package struct DesiredMembership: Sendable {
     }
 
     /// Whether a member is a pod that the StatefulSet no longer has.
-    private func isStopped(_ member: MemberRow) -> Bool {
+    private func isOutsideStatefulSet(_ member: MemberRow) -> Bool {
         guard let pods = declared.pods, let dash = member.name.lastIndex(of: "-"),
             let ordinal = Int64(member.name[dash...].dropFirst())
         else { return false }

@@ -86,7 +86,7 @@ package final class PeerDirectory {
         (ownURLs, self.migrationState) = (urls, migrationState)
         migratedAsSingleNode = stored.peers.count == 1 && migrationState?.outline.lastTerm ?? 0 > 1
         status.hasNoInboundPeer = !urls.isEmpty
-        status.migration = migrationState?.migration ?? 0
+        status.migration = migrationState?.migrationID ?? 0
         checkOwnURL()
     }
 

@@ -20,7 +20,7 @@ extension DataDirectory {
         // unfinished migration, and may be discarded too.
         if try wasRemoved() { return .none }
         if !isNew, try hasData() { return .identityMissing }
-        if try wasRefused() { return .refused }
+        if try wasBootstrapRefused() { return .refused }
         // The database is empty until the first checkpoint, so db.meta without a log means that data may be lost.
         if !isNew, try has("\(path)/db.meta"), try !hasSegment() { return .identityMissing }
         return try hasBegunMigration() ? .migrating : .none

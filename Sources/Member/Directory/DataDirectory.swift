@@ -32,20 +32,20 @@ package struct DataDirectory {
         root = path
         self.disk = disk
         let isMarked: Bool
-        let isOwned: Bool
+        let hasIdentity: Bool
         let hasBegun: Bool
         do throws(DiskError) {
             try Self.make(path, disk)
             lock = try disk.lock("\(path)/LOCK")
             isMarked = try disk.exists(Self.marker(path))
-            isOwned = try disk.exists(Self.identity(path))
-            hasBegun = try isOwned ? true : disk.exists("\(path)/db")
+            hasIdentity = try disk.exists(Self.identity(path))
+            hasBegun = try hasIdentity ? true : disk.exists("\(path)/db")
         } catch {
             throw .disk(error)
         }
         // A restore writes the identity file after all else is durable. If that file exists beside UNFINISHED, the
         // restore is complete and only the marker is left to remove.
-        guard isOwned || !isMarked else { throw .unfinished(directory: path) }
+        guard hasIdentity || !isMarked else { throw .unfinished(directory: path) }
         log = try LogDirectory(of: path, in: logFolder, hasBegun: hasBegun, disk: disk)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(path) }
         if isMarked { try markFinished() }
@@ -208,10 +208,10 @@ package struct DataDirectory {
     package var refusalPath: String { "\(path)/\(Self.refusalName)" }
 
     /// The marker that exists from when `--force-new-cluster` is applied until the first start without that flag.
-    package var forcedMark: String { "\(path)/\(Self.forcedName)" }
+    package var forcedMarkerPath: String { "\(path)/\(Self.forcedName)" }
 
     /// Whether a peer refused this member's bootstrap at an earlier start.
-    package func wasRefused() throws(StorageError) -> Bool {
+    package func wasBootstrapRefused() throws(StorageError) -> Bool {
         do throws(DiskError) {
             return try disk.exists(refusalPath)
         } catch {

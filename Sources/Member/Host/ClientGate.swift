@@ -38,7 +38,7 @@ package struct ClientGate {
 
     package init() {}
 
-    package mutating func allow(_ reason: Condition) {
+    package mutating func record(_ reason: Condition) {
         if !conditions.contains(reason) { conditions.append(reason) }
     }
 

@@ -35,7 +35,7 @@ package struct Lease: Equatable, Sendable {
     let timeToLive: Int64
     var deadline: Tick
     /// The remaining TTL in seconds as last persisted; below `timeToLive` only after a lease checkpoint.
-    var checkpointed: Int64
+    var persistedTimeToLive: Int64
     /// The last log entry that persisted the lease; the lease must not be relied on until that entry commits.
     var entry: LogIndex = .zero
 
@@ -148,7 +148,7 @@ struct LeaseClock: Sendable {
     mutating func checkpoint(_ id: Int64, remaining: Int64, entry: LogIndex) {
         // The next renewal must go through the replica, which persists the reset of the TTL.
         unshare(id)
-        leases[id]?.checkpointed = remaining
+        leases[id]?.persistedTimeToLive = remaining
         leases[id]?.entry = entry
     }
 
@@ -160,7 +160,7 @@ struct LeaseClock: Sendable {
 
     /// Lets event loops renew a lease, unless its next renewal must be persisted.
     func share(_ lease: Lease) {
-        guard lease.checkpointed >= lease.timeToLive else { return }
+        guard lease.persistedTimeToLive >= lease.timeToLive else { return }
         shared.put(lease.id, timeToLive: lease.timeToLive, deadline: lease.deadline)
     }
 

@@ -34,10 +34,10 @@ struct ClusterCapacity {
     mutating func note(_ capacity: MemberCapacity, of id: MemberID, among current: [MemberID]) {
         members.removeAll { $0.id == id }
         members.append((id, capacity))
-        keep(current)
+        keepOnly(current)
     }
 
-    mutating func keep(_ current: [MemberID]) {
+    mutating func keepOnly(_ current: [MemberID]) {
         members.removeAll { !current.contains($0.id) }
         var limitBytes = own.limitBytes
         for (_, capacity) in members where capacity.memoryMebibytes > 0 {

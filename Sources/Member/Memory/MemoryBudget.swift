@@ -198,7 +198,7 @@ package struct MemoryBudget: Equatable, Sendable {
 
 extension ReplicaSettings {
     /// Applies a memory budget to the replica's settings.
-    package mutating func keep(to budget: MemoryBudget) {
+    package mutating func constrain(to budget: MemoryBudget) {
         memory = budget
         overlayBytesMax = budget.versionBytes
         executor.changesPerRequestMax = budget.changesPerRequestMax

@@ -13,13 +13,13 @@ protocol PageUsage: AnyObject {
     /// The size of the versions that the next checkpoint must write.
     var dirtyBytes: Int { get }
     /// Whether a reader pins a state older than the last checkpoint, so that checkpointing alone cannot free memory.
-    var servesOldReader: Bool { get }
+    var hasOldReader: Bool { get }
     /// Frees the versions that no reader needs anymore.
     func collect()
 }
 
 extension PageStore: PageUsage {
-    var servesOldReader: Bool { statistics().oldestPinnedIndex < checkpointState.index }
+    var hasOldReader: Bool { statistics().oldestPinnedIndex < checkpointState.index }
 }
 
 /// Decides when writes must wait because of the memory that page versions use.
@@ -44,7 +44,7 @@ struct PageMemory {
     /// step takes seconds only if a disk hangs or millions of keys are sorted. A leader that stays blocked for an
     /// election timeout transfers leadership.
     var isBlockedByReader: Bool {
-        if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
+        if usage.overlayBytes >= bytesMax, usage.hasOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }
         // The reader may have finished, and while batches are blocked no publish would free its versions.
         usage.collect()
@@ -63,7 +63,7 @@ struct PageMemory {
         guard excess > 0 else { return false }
         let doublings = min(excess >> ReplicaLimits.overlayShift, ReplicaLimits.overlayDoublingsMax)
         guard waited < ReplicaLimits.overlayPauseMilliseconds << doublings else { return false }
-        guard usage.servesOldReader else { return true }
+        guard usage.hasOldReader else { return true }
         // A reader of an old state pins the versions, and longer pauses would not make it finish sooner. So use only
         // the shortest pause, and only if checkpoints are behind too.
         return waited < ReplicaLimits.overlayPauseMilliseconds
@@ -71,5 +71,5 @@ struct PageMemory {
     }
 
     /// Whether a reader, such as a snapshot, pins an old state while versions take over a sixteenth of their limit.
-    var holdsMuchForOldReader: Bool { usage.overlayBytes > bytesMax / 16 && usage.servesOldReader }
+    var holdsMuchForOldReader: Bool { usage.overlayBytes > bytesMax / 16 && usage.hasOldReader }
 }

@@ -100,7 +100,7 @@ package struct MigrationState: Equatable, Sendable {
     var knownSource: MigrationSource { source ?? MigrationSource(outline) }
 
     /// Distinguishes this migration from other migrations of the same etcd cluster; 0 until it is complete.
-    var migration: UInt64 { UInt64(finalDigest.suffix(16), radix: 16) ?? 0 }
+    var migrationID: UInt64 { UInt64(finalDigest.suffix(16), radix: 16) ?? 0 }
 
     /// Whether the sender has committed etcd entries, or a restored database, that the image lacks.
     package func lacksEntries(of request: MigrationRequest) -> Bool {

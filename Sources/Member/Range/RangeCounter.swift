@@ -26,9 +26,9 @@ extension KeyReader {
 
 final class RangeCounter {
     /// The rows counted per query: about 25 database pages if the keys are short.
-    private static let rowsPerCall = 1_000
+    private static let rowsPerQuery = 1_000
     /// The key bytes counted per query, which limits the pages read for long keys.
-    private static let keyBytesPerCall = 4 << 20
+    private static let keyBytesPerQuery = 4 << 20
 
     private let reader: KeyReader
     private let end: KeyBounds.End
@@ -71,11 +71,12 @@ final class RangeCounter {
             }
             return false
         }
-        for _ in 0..<RangeLimits.rowsPerStep / Self.rowsPerCall {
+        for _ in 0..<RangeLimits.rowsPerStep / Self.rowsPerQuery {
             let bounds = KeyBounds(start: next, end: end)
             let part = try bounds.withBounds { (key, end) throws(StorageError) in
                 try reader.countLive(
-                    from: key, to: end, limit: Self.rowsPerCall, keyBytesMax: Self.keyBytesPerCall)
+                    from: key, to: end, limit: Self.rowsPerQuery, keyBytesMax: Self.keyBytesPerQuery
+                )
             }
             count += Int64(part.count)
             guard let lastKey = part.lastKey else { return true }

@@ -11,7 +11,7 @@ final class TotalCounter {
     /// The largest gap to count, as a multiple of the current page's size.
     ///
     /// If the gap is larger, the keys after the current page are counted instead, because there may be fewer of them.
-    private static let pagesBetweenMax: Int64 = 32
+    private static let gapPagesMax: Int64 = 32
 
     private enum Phase {
         /// Counts the keys in the gap, to subtract them from the cached count `known`.
@@ -51,7 +51,7 @@ final class TotalCounter {
         switch phase {
         case .gap(let counter, let known):
             if try counter.step() { return known - counter.count }
-            if counter.count > Self.pagesBetweenMax * seen {
+            if counter.count > Self.gapPagesMax * seen {
                 counter.close()
                 phase = .remainder(
                     try RangeCounter(reader: reader, bounds: remainder, revision: revision))

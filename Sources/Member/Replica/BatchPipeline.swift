@@ -202,7 +202,7 @@ struct BatchPipeline {
     }
 
     /// Turns all batches in flight into orphans when this member stops leading.
-    mutating func orphan() {
+    mutating func orphanAll() {
         orphans += batches
         batches = []
     }

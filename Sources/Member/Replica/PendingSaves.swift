@@ -73,7 +73,7 @@ struct PendingSaves {
     /// - Parameters:
     ///   - tolerance: the extra milliseconds allowed beyond twice the time that the other members took.
     ///   - isHeldByOthers: whether enough other members have persisted all entries through an index.
-    mutating func lagBehindPeers(
+    mutating func isLaggingBehindPeers(
         now: Tick, tolerance: UInt64, isHeldByOthers: (LogIndex) -> Bool
     ) -> Bool {
         for index in saves.indices where saves[index].persistedByOthersAt == nil {

@@ -23,5 +23,5 @@ struct Publication {
 
     func isWatched(by loop: Int) -> Bool { subscriptions[loop] }
 
-    mutating func watch(by loop: Int, _ wants: Bool) { subscriptions[loop] = wants }
+    mutating func setSubscription(by loop: Int, _ wants: Bool) { subscriptions[loop] = wants }
 }

@@ -35,7 +35,7 @@ extension Replica {
             noteSnapshotOffer(reaching: offer.reaching)
             output.fetchSnapshot(from: offer.from)
         }
-        if let outcome = effects.transfer { noteTransfer(outcome) }
+        if let outcome = effects.transfer { noteTransferFailed(outcome) }
         for member in effects.unresponsive { output.disconnect(member) }
     }
 
@@ -143,7 +143,7 @@ extension Replica {
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
-        if leader == nil, status.leader != nil { status.leaderLost = now }
+        if leader == nil, status.leader != nil { status.leaderLostAt = now }
         status.leader = leader
         status.readsLocally = false
         forwards.resume()
@@ -194,7 +194,7 @@ extension Replica {
         let postponed = role.leadership?.postponed ?? []
         role = .follower(FollowerState())
         pages.discard(after: pages.committedState.index)
-        pipeline.orphan()
+        pipeline.orphanAll()
         for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()

@@ -115,7 +115,7 @@ extension Replica {
         }
         // A lease checkpoint has persisted a shorter remaining time, which the next leader would use. So persist the
         // full TTL again before promising it to the client (L11).
-        guard lease.checkpointed >= lease.timeToLive else {
+        guard lease.persistedTimeToLive >= lease.timeToLive else {
             background.checkpointSoon(
                 id, respondingWith: ProposedBatch.Response(to: origin, renewing: id))
             return nil

@@ -20,7 +20,7 @@ extension Replica {
 
     /// Handles a change of Raft's configuration, committed or not.
     func noteMembership(_ membership: Membership) {
-        capacity.keep(membership.members)
+        capacity.keepOnly(membership.members)
         status.isLearner = membership.learners.contains(node.id)
         regression.keep(only: membership.members)
         status.note(lost: regression.lost)

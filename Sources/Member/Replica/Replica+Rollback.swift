@@ -84,7 +84,8 @@ extension Replica {
             case (.disk(.full), _): EtcdError.noSpace.status
             default: EtcdError.corrupt.status
             }
-        failBatch(requests, responses + due.renewed + due.late.map(\.response), reason)
+        failBatch(
+            requests, responses + due.renewalResponses + due.lateKeepAlives.map(\.response), reason)
         try resetTip()
     }
 

@@ -22,7 +22,7 @@ extension Replica {
             role.leadership?.tip = nil
             // Without a tip, treat the uncommitted batches as if leadership were lost. Their entries are then applied
             // like another leader's, and the committed log determines their responses.
-            pipeline.orphan()
+            pipeline.orphanAll()
             return false
         }
     }

@@ -57,7 +57,7 @@ extension Replica {
     }
 
     /// Fails the callers of a transfer that Raft abandoned or never started; the cause makes no difference to them.
-    func noteTransfer(_: TransferOutcome) { endTransfer(leader: nil) }
+    func noteTransferFailed(_: TransferOutcome) { endTransfer(leader: nil) }
 
     /// Completes a pending transfer once another member leads.
     func settleTransfer() {
@@ -106,7 +106,7 @@ extension Replica {
     /// It returns false if the quorum needs this disk, or if the other disks are just as slow. A leadership transfer
     /// would not help then, because the election and the next leader would wait for the same disks.
     private func isDiskBehind() -> Bool {
-        saves.lagBehindPeers(now: now, tolerance: settings.electionTimeoutMilliseconds) {
+        saves.isLaggingBehindPeers(now: now, tolerance: settings.electionTimeoutMilliseconds) {
             node.isHeldByOthers(through: $0)
         }
     }

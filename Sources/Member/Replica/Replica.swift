@@ -359,7 +359,7 @@ package final class Replica {
     private func subscribe(_ origin: RequestOrigin, _ wants: Bool) {
         guard case .call(let ticket) = origin else { return }
         let loop = Int(ticket.loop)
-        publication.watch(by: loop, wants)
+        publication.setSubscription(by: loop, wants)
         if wants { output.post(.subscribed(revision: publication.revision), to: loop) }
     }
 

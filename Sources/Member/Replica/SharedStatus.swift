@@ -14,7 +14,7 @@ package final class SharedStatus: Sendable {
     private let atomicLeaderCount = Atomic<Int>(0)
     private let atomicIncarnation = Atomic<UInt64>(0)
     private let atomicMigration = Atomic<UInt64>(0)
-    private let atomicUnreached = Atomic<Bool>(false)
+    private let atomicHasNoInboundPeer = Atomic<Bool>(false)
     private let atomicURLUnconfirmed = Atomic<Bool>(false)
     private let atomicHasLostEntries = Atomic<Bool>(false)
     private let lostEntries = Mutex<[LostEntries]>([])
@@ -71,7 +71,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// When the last leader was lost, or zero if there was none yet; must be set before `leader` becomes nil.
-    package var leaderLost: Tick {
+    package var leaderLostAt: Tick {
         get { Tick(milliseconds: atomicLeaderLost.load(ordering: .relaxed)) }
         set { atomicLeaderLost.store(newValue.milliseconds, ordering: .relaxed) }
     }
@@ -99,8 +99,8 @@ package final class SharedStatus: Sendable {
 
     /// Whether no member has connected to this process yet (`PeerHistory.hasNoInboundPeer`).
     var hasNoInboundPeer: Bool {
-        get { atomicUnreached.load(ordering: .relaxed) }
-        set { atomicUnreached.store(newValue, ordering: .relaxed) }
+        get { atomicHasNoInboundPeer.load(ordering: .relaxed) }
+        set { atomicHasNoInboundPeer.store(newValue, ordering: .relaxed) }
     }
 
     /// Whether `hasNoInboundPeer` holds and the member table lists none of this member's advertised peer URLs.
@@ -200,7 +200,7 @@ package final class SharedStatus: Sendable {
     func noteFailure(of member: MemberID, now: Tick) {
         readsLocally = false
         if leader == member {
-            leaderLost = now
+            leaderLostAt = now
             leader = nil
         }
         atomicStoreFailed.store(true, ordering: .releasing)

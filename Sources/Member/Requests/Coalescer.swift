@@ -12,21 +12,21 @@ struct Coalescer {
     /// The value of `begun` when the last group was sent.
     private var begunAtLastSend = 0
     /// The size of the last group.
-    private(set) var last = 0
+    private(set) var lastGroupSize = 0
     /// The value of `begun` at which the next group is sent.
     private(set) var target = 0
     /// When the next group is sent regardless of its size.
     private(set) var until = Tick(milliseconds: 0)
 
     mutating func sent(begun: Int) {
-        last = begun - begunAtLastSend
+        lastGroupSize = begun - begunAtLastSend
         begunAtLastSend = begun
         until = Tick(milliseconds: 0)
     }
 
     /// Starts collecting the next group, once the response to the last group has arrived.
     mutating func responseReceived(begun: Int, now: Tick) {
-        let clients = last + begun - begunAtLastSend
+        let clients = lastGroupSize + begun - begunAtLastSend
         guard clients >= ReplicaLimits.coalescingMin else { return }
         target = begunAtLastSend + clients * 3 / 4
         until = now.advanced(milliseconds: ReplicaLimits.coalescingMilliseconds)

@@ -85,7 +85,7 @@ struct ForwardTable {
     private var settledTerm: Term = .zero
     /// The fence that the leader has executed and whose index is not applied here yet.
     private var fence: (sequence: UInt64, term: Term, index: LogIndex)?
-    private var nextFence = Tick(milliseconds: 0)
+    private var nextFenceAt = Tick(milliseconds: 0)
     /// The term and the round of read index confirmation that this member last acknowledged to the leader.
     private var lastReported = SenderState()
 
@@ -134,7 +134,7 @@ struct ForwardTable {
             send(next)
         }
         // High-priority and light requests overtake those that wait for the forwarding window.
-        _ = backlog.takePriority { next in
+        _ = backlog.takePriorityRequests { next in
             guard admits(next, bypassesWindow: next.isLight) else { return false }
             send(next, bypassesWindow: next.isLight)
             #if SIMULATION
@@ -302,10 +302,10 @@ struct ForwardTable {
 
     /// Returns whether lost requests of `term` call for a fence now; if so, no further fence is due before `end`.
     mutating func beginFence(in term: Term, now: Tick, until end: Tick) -> Bool {
-        guard nextDeadline != nil, now >= nextFence,
+        guard nextDeadline != nil, now >= nextFenceAt,
             sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
         else { return false }
-        nextFence = end
+        nextFenceAt = end
         return true
     }
 

@@ -84,7 +84,7 @@ struct ReadRequests {
     /// That pays off only while peers send requests often. A small group of reads never waits: at such a low load,
     /// heartbeats cost little and only latency matters.
     func mayWaitForPeerRequests(now: Tick) -> Bool {
-        coalescer.last >= ReplicaLimits.coalescingMin && now >= peerWaitDisabledUntil
+        coalescer.lastGroupSize >= ReplicaLimits.coalescingMin && now >= peerWaitDisabledUntil
             && now.since(lastPeerRequest) <= ReplicaLimits.peerRequestWaitMilliseconds
     }
 

@@ -253,7 +253,8 @@ struct RequestQueue {
     }
 
     /// Takes the high-priority and light requests that satisfy `isWanted`, oldest first.
-    mutating func takePriority(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest] {
+    mutating func takePriorityRequests(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest]
+    {
         guard items[start...].contains(where: \.hasPriority) else { return [] }
         var taken: [ReplicaRequest] = []
         var kept: [ReplicaRequest] = []

@@ -17,7 +17,7 @@ struct AuthRegistry {
     private var grants: [Int64: AuthState.Grant] = [:]
     #if SIMULATION
         /// The state when the open batch began.
-        private(set) var stateOfBatch: AuthState?
+        private(set) var stateAtBatchStart: AuthState?
     #endif
 
     init(connection: Connection) throws(StorageError) {
@@ -26,7 +26,7 @@ struct AuthRegistry {
     }
 
     #if SIMULATION
-        mutating func beginBatch() { stateOfBatch = state }
+        mutating func beginBatch() { stateAtBatchStart = state }
     #endif
 
     /// Changes the tables; later requests are checked against the new state.

@@ -15,7 +15,7 @@ extension Executor {
     ) throws(RequestFailure) {
         #if SIMULATION
             let isOld = ServerBug.permissionOfOldRevision.isPlanted
-            let auth = isOld ? authRegistry.stateOfBatch ?? self.auth : self.auth
+            let auth = isOld ? authRegistry.stateAtBatchStart ?? self.auth : self.auth
         #endif
         guard auth.isEnabled, let method = body.kind.method else { return }
         if case .member = principal { return }

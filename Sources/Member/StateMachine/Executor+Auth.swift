@@ -124,7 +124,7 @@ extension Executor {
         _ request: AuthRoleGrantPermissionRequest
     ) throws(RequestFailure) {
         guard let given = request.permission else { throw .refused(.permissionNotGiven) }
-        guard given.namesKeys else { throw .refused(.invalidAuthManagement) }
+        guard given.canContainKeys else { throw .refused(.invalidAuthManagement) }
         let row = try role(request.role.utf8Bytes)
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
             throw .refused(.invalidAuthManagement)
@@ -210,7 +210,7 @@ extension Executor {
 
 extension WirePermission {
     /// Whether the permission's range can contain any key (A11).
-    package var namesKeys: Bool {
+    package var canContainKeys: Bool {
         guard !key.isEmpty else { return false }
         guard case .before(let end) = KeyBounds(key: key, rangeEnd: rangeEnd).end else {
             return true

@@ -42,7 +42,7 @@ extension Executor {
             limits.deletionsMax - deletionCount, settings.changesPerRequestMax - keys.changeCount)
         guard chunk.keys.count <= keysMax else { throw .refused(.requestTooLarge) }
         if chunk.isFull {
-            try measure(
+            try refuseIfTooLarge(
                 request, startingWith: chunk, keysMax: keysMax, responseBytesSoFar: writer.count)
         }
         let start = writer.count
@@ -87,7 +87,7 @@ extension Executor {
     }
 
     /// Refuses a deletion that exceeds the limits of a request.
-    private func measure(
+    private func refuseIfTooLarge(
         _ request: DeleteRangeRequest, startingWith chunk: DeletionChunk, keysMax: Int,
         responseBytesSoFar: Int
     ) throws(RequestFailure) {

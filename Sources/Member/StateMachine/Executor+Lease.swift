@@ -29,14 +29,15 @@ extension Executor {
         leases.insert(
             Lease(
                 id: id, timeToLive: ttl, deadline: now.advanced(milliseconds: UInt64(ttl) * 1000),
-                checkpointed: ttl, entry: batch.logIndex))
+                persistedTimeToLive: ttl, entry: batch.logIndex))
         batch.granted(id)
         #if SIMULATION
             if ServerBug.leaseHalved.isPlanted {
                 leases.insert(
                     Lease(
                         id: id, timeToLive: ttl,
-                        deadline: now.advanced(milliseconds: UInt64(ttl) * 500), checkpointed: ttl))
+                        deadline: now.advanced(milliseconds: UInt64(ttl) * 500),
+                        persistedTimeToLive: ttl))
             }
         #endif
         var writer = ProtoWriter()
@@ -47,7 +48,7 @@ extension Executor {
     func revoke(_ request: LeaseRevokeRequest) throws(RequestFailure) -> [UInt8] {
         try refuseIfCorrupt()
         guard leases[request.id] != nil else { throw .refused(.leaseNotFound) }
-        try measure(lease: request.id)
+        try refuseIfTooLarge(lease: request.id)
         let isWhole = try deleteKeys(ofLease: request.id) { _ in !allowance.isSpent }
         guard isWhole else { throw .refused(.requestTooLarge) }
         try end(request.id)
@@ -57,7 +58,7 @@ extension Executor {
     }
 
     /// Refuses the revocation of a lease whose keys exceed the limits of a request.
-    private func measure(lease id: Int64) throws(RequestFailure) {
+    private func refuseIfTooLarge(lease id: Int64) throws(RequestFailure) {
         var (count, bytes) = (0, 0)
         try storing { () throws(StorageError) in
             try keys.reader.forEachKey(
@@ -153,9 +154,11 @@ extension Executor {
 
     /// Persists a lease's remaining TTL, so that a new leader does not restart it in full (L11).
     func checkpoint(_ id: Int64) throws(RequestFailure) {
-        // Skip a partly deleted lease (`checkpointed` is 0), because a checkpoint would give it time again. Skip an
+        // Skip a partly deleted lease (`persistedTimeToLive` is 0), because a checkpoint would extend it. Skip an
         // expired lease too, or each attempt to revoke it would first wait for a checkpoint entry.
-        guard let lease = leases[id], lease.checkpointed > 0, lease.deadline > now else { return }
+        guard let lease = leases[id], lease.persistedTimeToLive > 0, lease.deadline > now else {
+            return
+        }
         // Round up, so that a just-renewed lease is stored with its full TTL and its next renewals need no log entry.
         // Cap at the TTL, or the grace periods that new leaders add would accumulate.
         let seconds = Int64((lease.deadline.since(now) + 999) / 1000)

@@ -332,7 +332,7 @@ extension Lease {
             if ServerBug.leaseEndsWithLeader.isPlanted {
                 self.init(
                     id: row.id, timeToLive: row.timeToLive, deadline: now,
-                    checkpointed: row.remaining)
+                    persistedTimeToLive: row.remaining)
                 return
             }
         #endif
@@ -340,7 +340,7 @@ extension Lease {
         let left = row.remaining > 0 ? UInt64(row.remaining) * 1000 + grace : 0
         self.init(
             id: row.id, timeToLive: row.timeToLive, deadline: now.advanced(milliseconds: left),
-            checkpointed: row.remaining, entry: entry)
+            persistedTimeToLive: row.remaining, entry: entry)
     }
 }
 

@@ -20,14 +20,14 @@ struct CheckpointSpace {
     /// The log entries that the backup archive still needs; nil unless this member writes the archive.
     var hold: LogHold?
     /// The current backoff, in checks, after a checkpoint that logged its intent and then ran out of space.
-    private var pauseChecks = 0
+    private var backoffChecks = 0
     /// The checks remaining until the next attempt.
     private var checksLeft = 0
     /// Roughly how many bytes of already checkpointed log are kept, so that lagging members can catch up from it.
     private let retainedBytes: Int
 
     /// The maximum backoff: about four minutes.
-    private static let pauseChecksMax = 256
+    private static let backoffChecksMax = 256
     /// Space counts as low unless this many more log segments fit on the disk, in addition to the database's needs.
     ///
     /// This margin, usually 128 MiB, is for the writes that arrive before the released log is actually deleted.
@@ -54,11 +54,11 @@ struct CheckpointSpace {
 
     mutating func setFull(_ isFull: Bool) {
         self.isFull = isFull
-        if !isFull { endPause() }
+        if !isFull { cancelBackoff() }
     }
 
     /// Cancels the backoff, so that the next checkpoint is attempted if the disk reports free space.
-    mutating func endPause() { checksLeft = 0 }
+    mutating func cancelBackoff() { checksLeft = 0 }
 
     /// Returns whether to retry a checkpoint that ran out of space; each attempt's intent uses scarce log space.
     ///
@@ -68,7 +68,7 @@ struct CheckpointSpace {
     mutating func mayTry(hasFreeSpace: Bool) -> Bool {
         guard hasFreeSpace else {
             // The disk reports the shortage itself, so retry without backoff as soon as it reports free space.
-            endPause()
+            cancelBackoff()
             return false
         }
         guard checksLeft > 0 else { return true }
@@ -83,13 +83,13 @@ struct CheckpointSpace {
         guard case .disk(.full) = error else { return }
         lastAttemptLackedSpace = true
         guard hasIntent else { return }
-        pauseChecks = min(max(1, 2 * pauseChecks), Self.pauseChecksMax)
-        checksLeft = pauseChecks
+        backoffChecks = min(max(1, 2 * backoffChecks), Self.backoffChecksMax)
+        checksLeft = backoffChecks
     }
 
     mutating func succeeded() {
         lastAttemptLackedSpace = false
-        pauseChecks = 0
+        backoffChecks = 0
     }
 
     /// Releases checkpointed log, except for the part retained for lagging members and the archive.

@@ -131,7 +131,7 @@ package final class CheckpointWork: @unchecked Sendable {
     package func end(restarts: Bool) {
         withShared { shared in
             (shared.isEnding, shared.restarts) = (true, restarts)
-            shared.space.endPause()
+            shared.space.cancelBackoff()
         }
     }
 

@@ -13,7 +13,7 @@ package enum V2Failure: Error {
 
 /// Runs a storage operation and wraps its error in `V2Failure`.
 @inline(__always)
-func storingV2<Result>(
+func wrappingStorageErrors<Result>(
     _ body: () throws(StorageError) -> Result
 ) throws(V2Failure) -> Result {
     do throws(StorageError) {
@@ -64,18 +64,19 @@ package struct V2Reader {
 
     /// Returns the node at a path; throws `keyNotFound` or `notADirectory` as etcd does.
     package func node(at path: V2Path) throws(V2Failure) -> TreeNode {
-        if let node = try storingV2({ () throws(StorageError) in try lookUp(at: path) }) {
+        if let node = try wrappingStorageErrors({ () throws(StorageError) in try lookUp(at: path) })
+        {
             return node
         }
         var node = TreeNode(
             parent: 0, name: [], directory: path.root.rawValue, createdIndex: 0, modifiedIndex: 0)
-        let hasTables = try storingV2 { () throws(StorageError) in try tables.exist() }
+        let hasTables = try wrappingStorageErrors { () throws(StorageError) in try tables.exist() }
         for (count, name) in path.names.enumerated() {
             guard node.isDirectory else {
                 throw try refusal(.notADirectory, path.text(ofFirst: count))
             }
             let parent = node.directory
-            let child = try storingV2 { () throws(StorageError) in
+            let child = try wrappingStorageErrors { () throws(StorageError) in
                 hasTables ? try tables.node(in: parent, named: name) : nil
             }
             guard let child else {
@@ -122,13 +123,15 @@ package struct V2Reader {
 
     func refusal(_ code: V2Error.Code, _ cause: [UInt8]) throws(V2Failure) -> V2Failure {
         .refused(
-            V2Error(code, cause, at: try storingV2 { () throws(StorageError) in try index() }))
+            V2Error(
+                code, cause,
+                at: try wrappingStorageErrors { () throws(StorageError) in try index() }))
     }
 
     /// Returns a response with only the current index.
     package func indexResponse() throws(V2Failure) -> V2Response {
         V2Response(
-            index: try storingV2 { () throws(StorageError) in try index() }, body: [],
+            index: try wrappingStorageErrors { () throws(StorageError) in try index() }, body: [],
             isCreated: false)
     }
 
@@ -138,7 +141,8 @@ package struct V2Reader {
     package func response(
         at path: V2Path, isRecursive: Bool, now: Int64
     ) throws(V2Failure) -> V2Response {
-        let times = try storingV2 { () throws(StorageError) in try self.times(now: now) }
+        let times = try wrappingStorageErrors { () throws(StorageError) in try self.times(now: now)
+        }
         var response = try indexResponse()
         response.body = Bytes(try event(at: path, isRecursive: isRecursive, times))
         return response
@@ -166,11 +170,13 @@ package struct V2Reader {
     private func appendChildren(
         of directory: Int64, path: [UInt8], depth: Int, to json: inout V2JSON, _ times: V2Times
     ) throws(V2Failure) {
-        guard try storingV2({ () throws(StorageError) in try tables.exist() }) else { return }
+        guard try wrappingStorageErrors({ () throws(StorageError) in try tables.exist() }) else {
+            return
+        }
         var last: [UInt8] = []
         var count = 0
         while true {
-            let rows = try storingV2 { () throws(StorageError) -> [TreeNode] in
+            let rows = try wrappingStorageErrors { () throws(StorageError) -> [TreeNode] in
                 try tables.children(of: directory, after: last, limit: V2Limits.rowsPerRead)
             }
             for node in rows where !V2Path.isHidden(node.name) {
@@ -219,8 +225,10 @@ package struct V2Reader {
     package func forEachEvent(
         from index: Int64, _ body: (TreeEvent) -> Bool
     ) throws(V2Failure) {
-        guard try storingV2({ () throws(StorageError) in try tables.exist() }) else { return }
-        let cleared = try storingV2 { () throws(StorageError) in
+        guard try wrappingStorageErrors({ () throws(StorageError) in try tables.exist() }) else {
+            return
+        }
+        let cleared = try wrappingStorageErrors { () throws(StorageError) in
             let first = try tables.firstEvent()
             let last = if let first { first.index - 1 } else { try tables.state().firstIndex }
             // Indexes up to `V2Limits.firstIndex` stand for etcd's internal changes, which have no events here. If no
@@ -232,7 +240,9 @@ package struct V2Reader {
             let cause = "the requested history has been cleared [\(cleared + 1)/\(index)]"
             throw try refusal(.eventsCleared, Array(cause.utf8))
         }
-        try storingV2 { () throws(StorageError) in try tables.forEachEvent(from: index, body) }
+        try wrappingStorageErrors { () throws(StorageError) in
+            try tables.forEachEvent(from: index, body)
+        }
     }
 
     /// Returns the last persisted time and the earliest expiry, in tree time (V2Expiry.swift); nil if nothing expires.
@@ -247,7 +257,7 @@ package struct V2Reader {
     }
 
     /// Returns the total number of nodes that have expired.
-    package func expired() throws(StorageError) -> Int64 {
+    package func expiredCount() throws(StorageError) -> Int64 {
         try tables.exist() ? tables.state().expired : 0
     }
 }

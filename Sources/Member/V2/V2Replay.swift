@@ -56,7 +56,7 @@ extension V2Tree {
     private func update(_ directory: TreeNode, _ change: V2Change) throws(V2Failure) {
         var node = directory
         node.expires = change.expires
-        try storingV2 { () throws(StorageError) in
+        try wrappingStorageErrors { () throws(StorageError) in
             try tables.set(node)
             try skipIndex()
         }
@@ -67,7 +67,7 @@ extension V2Tree {
 
     /// Replays etcd's creation of the auth root; that root always exists in this tree, so only the index advances.
     private func replayAuthRootCreation(_ command: V2Command) throws(V2Failure) {
-        try storingV2 { () throws(StorageError) in
+        try wrappingStorageErrors { () throws(StorageError) in
             guard command.operation == .create,
                 try tables.children(of: V2Path.Root.auth.rawValue, limit: 1).isEmpty
             else { return }
@@ -78,7 +78,7 @@ extension V2Tree {
     /// Whether an expire command hit its batch limit and left expired nodes behind.
     private func hasMoreToExpire(_ command: V2Command, by time: Int64) throws(V2Failure) -> Bool {
         guard command.action == .expire else { return false }
-        return try storingV2 { () throws(StorageError) in
+        return try wrappingStorageErrors { () throws(StorageError) in
             try tables.firstExpiring().map { $0.expires <= time } ?? false
         }
     }
@@ -87,7 +87,7 @@ extension V2Tree {
     package func skipIndex() throws(StorageError) {
         let index = if let lastIndex { lastIndex + 1 } else { try reader.index() + 1 }
         lastIndex = index
-        try keep(TreeEvent(index: index, path: [], isRefresh: true, body: []))
+        try storeEvent(TreeEvent(index: index, path: [], isRefresh: true, body: []))
     }
 
     /// Finishes the replay by persisting the tree time from which leaders continue.

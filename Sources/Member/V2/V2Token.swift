@@ -46,7 +46,7 @@ package struct V2Token: Hashable, Sendable {
     }
 
     /// Whether `id` has the form of a member ID.
-    package static func isMember(_ id: [UInt8]) -> Bool {
+    package static func isMemberID(_ id: [UInt8]) -> Bool {
         (1...idDigitsMax).contains(id.count) && isLowercaseHex(id)
     }
 
@@ -65,6 +65,6 @@ extension V2Command {
             timeToLive == nil, names.count == V2Token.registry.names.count + 2,
             let token = V2Token(names[names.count - 2]), let id = names.last
         else { return false }
-        return names.starts(with: token.path.names) && V2Token.isMember(id)
+        return names.starts(with: token.path.names) && V2Token.isMemberID(id)
     }
 }

@@ -170,7 +170,7 @@ extension V2Tree {
             } catch .refused(let error) where error.code == .keyNotFound {
                 // etcd first creates the parent of these nodes, so advance the change index by one to match it.
                 if account == .users {
-                    try storingV2 { () throws(StorageError) in try skipIndex() }
+                    try wrappingStorageErrors { () throws(StorageError) in try skipIndex() }
                 }
                 var command = V2Command(.put, account.path)
                 command.previousExists = false

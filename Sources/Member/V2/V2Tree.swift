@@ -17,7 +17,7 @@ package final class V2Tree {
     private var eventBytes: Int?
     private var firstEvent: (index: Int64, byteCount: Int)?
     /// Whether v2 auth is enabled, cached; nil until loaded.
-    private var checksUsers: Bool?
+    private var cachedIsAuthEnabled: Bool?
     var clock = V2Clock()
     /// Called for each node that is written or removed.
     let noteChange: () -> Void
@@ -47,8 +47,11 @@ package final class V2Tree {
     /// Returns the error response if v2 auth denies the command; nil if it is allowed.
     func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
         let response = try respondingV2 { () throws(V2Failure) in
-            let checks = if let checksUsers { checksUsers } else { try reader.isV2AuthEnabled() }
-            checksUsers = checks
+            let checks =
+                if let cachedIsAuthEnabled { cachedIsAuthEnabled } else {
+                    try reader.isV2AuthEnabled()
+                }
+            cachedIsAuthEnabled = checks
             if checks { try reader.check(V2AccessRequirement(of: command), command.login) }
             return .empty
         }
@@ -76,7 +79,7 @@ package final class V2Tree {
         }
         guard directory.isDirectory else { return }
         let limit = Int(min(command.entriesMax, UInt64(Int32.max)))
-        let count = try storingV2 { () throws(StorageError) in
+        let count = try wrappingStorageErrors { () throws(StorageError) in
             try tables.exist() ? tables.count(in: directory.directory, upTo: limit) : 0
         }
         guard count < limit else { throw .account(.directoryFull) }
@@ -115,7 +118,9 @@ package final class V2Tree {
         case .delete: return try delete(change)
         case .compareAndDelete: return try compareAndDelete(change)
         case .expire:
-            try storingV2 { () throws(StorageError) in try expire(at: change.time, change.times) }
+            try wrappingStorageErrors { () throws(StorageError) in
+                try expire(at: change.time, change.times)
+            }
             return V2Response(index: try index(), body: [], isCreated: false)
         }
     }
@@ -124,7 +129,7 @@ package final class V2Tree {
 
     func index() throws(V2Failure) -> Int64 {
         if let lastIndex { return lastIndex }
-        let found = try storingV2 { () throws(StorageError) in try reader.index() }
+        let found = try wrappingStorageErrors { () throws(StorageError) in try reader.index() }
         lastIndex = found
         return found
     }
@@ -145,10 +150,10 @@ package final class V2Tree {
         }
         json.append("}\n")
         lastIndex = node.modifiedIndex
-        if !isWatchable { checksUsers = nil }
+        if !isWatchable { cachedIsAuthEnabled = nil }
         noteChange()
-        try storingV2 { () throws(StorageError) in
-            try keep(
+        try wrappingStorageErrors { () throws(StorageError) in
+            try storeEvent(
                 TreeEvent(
                     index: node.modifiedIndex, path: isWatchable ? path : [],
                     isRefresh: change.isRefresh || !isWatchable,
@@ -163,7 +168,7 @@ package final class V2Tree {
     }
 
     /// Stores an event, and evicts the oldest events that exceed the count or size limit.
-    func keep(_ event: TreeEvent) throws(StorageError) {
+    func storeEvent(_ event: TreeEvent) throws(StorageError) {
         var bytes = if let eventBytes { eventBytes } else { try tables.eventBytes() }
         try tables.add(event)
         bytes += event.body.count
@@ -219,7 +224,7 @@ package final class V2Tree {
         _ path: V2Path, _ value: [UInt8], _ change: V2Change, former: TreeNode? = nil
     ) throws(V2Failure) -> TreeNode {
         let index = try index() + 1
-        return try storingV2 { () throws(StorageError) in
+        return try wrappingStorageErrors { () throws(StorageError) in
             var parent = former?.parent ?? path.root.rawValue
             for name in path.names.dropLast() where former == nil {
                 if let found = try tables.node(in: parent, named: name) {
@@ -277,7 +282,7 @@ package final class V2Tree {
         if !change.isRefresh, !node.isDirectory { node.value = change.value }
         node.modifiedIndex = try index() + 1
         node.expires = change.expires
-        try storingV2 { () throws(StorageError) in try tables.set(node) }
+        try wrappingStorageErrors { () throws(StorageError) in try tables.set(node) }
         return try recordEvent(change, operation, node, path: change.path.text, former: former)
     }
 
@@ -305,7 +310,7 @@ package final class V2Tree {
                 throw try reader.refusal(.notAFile, change.path.text)
             }
             if !change.isRecursive,
-                try storingV2({ () throws(StorageError) in
+                try wrappingStorageErrors({ () throws(StorageError) in
                     try !tables.children(of: former.directory, limit: 1).isEmpty
                 })
             {
@@ -325,7 +330,7 @@ package final class V2Tree {
         var left = [directory]
         var count = 0
         while let next = left.popLast() {
-            try storingV2 { () throws(StorageError) in
+            try wrappingStorageErrors { () throws(StorageError) in
                 count += try tables.count(in: next, upTo: removalsMax + 1)
                 if count <= removalsMax { left += try tables.directories(in: next) }
             }
@@ -343,7 +348,7 @@ package final class V2Tree {
     ) throws(V2Failure) -> V2Response {
         var node = former
         node.modifiedIndex = try index() + 1
-        try storingV2 { () throws(StorageError) in
+        try wrappingStorageErrors { () throws(StorageError) in
             if operation == .expire { return try unlink(former) }
             var budget = Int.max
             if former.isDirectory { _ = try empty(former.directory, budget: &budget) }

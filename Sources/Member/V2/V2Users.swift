@@ -34,7 +34,7 @@ extension V2Reader {
     /// Whether v2 auth is enabled.
     package func isV2AuthEnabled() throws(V2Failure) -> Bool {
         // Runs on every request, so it reads a single row and builds no path.
-        try storingV2 { () throws(StorageError) in
+        try wrappingStorageErrors { () throws(StorageError) in
             guard try tables.exist() else { return false }
             let location = Self.authFlagLocation
             return try tables.node(in: location.parent, named: location.name)?.value
@@ -131,7 +131,7 @@ extension V2Reader {
         } catch .refused(let error) where error.code == .keyNotFound {
             return []
         }
-        return try storingV2 { () throws(StorageError) in try names(in: directory) }
+        return try wrappingStorageErrors { () throws(StorageError) in try names(in: directory) }
     }
 
     // MARK: responses

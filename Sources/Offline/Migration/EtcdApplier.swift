@@ -148,7 +148,7 @@ struct EtcdApplier {
         guard case .auth(.grantPermission(let request)) = body, let given = request.permission,
             let role = executor.auth.role(request.role.utf8Bytes)
         else { return nil }
-        guard given.namesKeys else {
+        guard given.canContainKeys else {
             return "older etcd releases grant a permission without a key, and newer ones reject it"
         }
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {

@@ -72,7 +72,7 @@ struct Bootstrapper {
             try directory.removeIdentity()
         }
         if try directory.hasData() { return (.identityMissing, nil, "") }
-        return (try directory.wasRefused() ? .refused : .none, nil, "")
+        return (try directory.wasBootstrapRefused() ? .refused : .none, nil, "")
     }
 
     private func setSupersededStoreAside() throws(NodeError) {
@@ -188,7 +188,9 @@ extension Configuration {
     ) throws(StorageError) -> Bool {
         guard !stored.initialMembers.isEmpty else { return false }
         let isCorrected = initialCluster.count > 1 && stored.initialMembers != initialMemberRows
-        if initialClusterState == .new, !isCorrected, try !directory.wasRefused() { return false }
+        if initialClusterState == .new, !isCorrected, try !directory.wasBootstrapRefused() {
+            return false
+        }
         return try !directory.hasData()
     }
 }

@@ -71,7 +71,7 @@ extension Configuration {
         let isInitialMember = initialMembers.contains { $0.name == name && isOwn($0.peerURLs) }
         // An initial member that the others refused because it lost its data must join like a late member.
         let isLost = try ServerNode.storing(in: directory) { () throws(StorageError) in
-            try directory.wasRefused()
+            try directory.wasBootstrapRefused()
         }
         guard !isInitialMember || isLost && settings.fallback == .join else {
             initialCluster = initialMembers

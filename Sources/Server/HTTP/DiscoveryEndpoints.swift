@@ -80,7 +80,7 @@ final class DiscoveryEndpoints {
 
     /// Whether the path after a token is a member ID.
     private static func isMember(_ name: Substring) -> Bool {
-        name.hasPrefix("/") && V2Token.isMember(Array(name.utf8.dropFirst()))
+        name.hasPrefix("/") && V2Token.isMemberID(Array(name.utf8.dropFirst()))
     }
 
     // MARK: /new

@@ -154,10 +154,10 @@ final class ClientPortOpener: @unchecked Sendable {
     private var ports: ClientPorts?
 
     /// Signals that the replica can serve requests.
-    func allow(_ reason: ClientGate.Condition) {
+    func record(_ reason: ClientGate.Condition) {
         monitor.lock()
         defer { monitor.unlock() }
-        gate.allow(reason)
+        gate.record(reason)
         changed.signal()
     }
 

@@ -289,7 +289,7 @@ final class ServerNode {
             case .leaderChanged(_, leader: .some):
                 metrics.server.leaderChanges.increment()
             case .leaderChanged: peers.lostLeader()
-            case .readable: portOpener.allow(.readable)
+            case .readable: portOpener.record(.readable)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {
@@ -307,7 +307,7 @@ final class ServerNode {
                 peers.update(peers.directory.reachable)
                 let isLearner = peers.inbox.status.isLearner
                 for reason in ClientGate.conditions(in: row, of: member, isLearner: isLearner) {
-                    portOpener.allow(reason)
+                    portOpener.record(reason)
                 }
             case .removed:
                 membership.logRemoval()
@@ -389,7 +389,7 @@ final class ServerNode {
         settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaThresholds.limit)
         settings.executor.strictReconfigCheck = configuration.strictReconfigCheck
         settings.executor.acceptedFormat = configuration.keepsPlainValues ? .plain : .newest
-        settings.keep(to: configuration.memoryBudget)
+        settings.constrain(to: configuration.memoryBudget)
         settings.executor.maxLearners = configuration.maxLearners
         settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)

@@ -68,7 +68,7 @@ final class PeerEvidence: Sendable {
 
     /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's data.
     func contest(by member: UInt64, _ message: Logger.Message) {
-        portOpener.allow(.contested)
+        portOpener.record(.contested)
         warnings.log(message, ["member": "\(member.idText)"], at: MonotonicClock.now)
     }
 }

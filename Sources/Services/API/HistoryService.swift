@@ -43,7 +43,7 @@ final class HistoryService {
                 }
                 let localLocation = context.limits.archiveLocation
                 if !localLocation.isEmpty { response.archive = localLocation }
-                if !isRoot(call) { response.archive = "" }
+                if !mayLearnArchiveLocation(call) { response.archive = "" }
                 response.clock = context.environment.wallClockNanoseconds / 1_000_000_000
                 return response.encoded()
             }
@@ -53,7 +53,7 @@ final class HistoryService {
     /// Whether the caller may learn the archive's location.
     ///
     /// That requires the same permission as Snapshot, because the archive reveals the same data.
-    private func isRoot(_ call: any ServiceCall) -> Bool {
+    private func mayLearnArchiveLocation(_ call: any ServiceCall) -> Bool {
         do throws(CallFailure) {
             try auth.check(.snapshot, call)
             return true

@@ -30,7 +30,7 @@ final class LeaderWatch {
         // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.
         guard !status.isStalled || method == .leaseKeepAlive else { return false }
         return status.leader != nil
-            || context.environment.now.since(status.leaderLost)
+            || context.environment.now.since(status.leaderLostAt)
                 < context.limits.electionTimeoutMilliseconds
     }
 
@@ -78,14 +78,14 @@ final class LeaderWatch {
     /// once would make a client with no other endpoint retry in a tight loop.
     func endWatches() {
         guard context.status.isStalled else { return }
-        for call in takeWatches() { replicaClient.end(call, EtcdError.noLeader.status) }
+        for call in takeAllButKeepAlives() { replicaClient.end(call, EtcdError.noLeader.status) }
         for stream in hub.streams { replicaClient.end(stream.call, EtcdError.stopped.status) }
         let pause = context.limits.electionTimeoutMilliseconds
         context.environment.after(milliseconds: pause) { [self] in endWatches() }
     }
 
     /// Removes and returns all tracked calls except keepalive streams.
-    private func takeWatches() -> [any ServiceCall] {
+    private func takeAllButKeepAlives() -> [any ServiceCall] {
         let isWatch = { (call: any ServiceCall) in
             if case .keepAlive = call.work { false } else { true }
         }

@@ -61,7 +61,7 @@ package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?
     private let slots: HashingSlots
-    private let callers = Atomic(0)
+    private let waiterCount = Atomic(0)
 
     fileprivate init(of host: String, comparing password: [UInt8]?, in slots: HashingSlots) {
         self.host = host
@@ -69,18 +69,18 @@ package final class HashingSlot: Sendable {
         self.slots = slots
     }
 
-    var hasWaiters: Bool { callers.load(ordering: .relaxed) > 0 }
+    var hasWaiters: Bool { waiterCount.load(ordering: .relaxed) > 0 }
 
     /// Adds a waiting call, before or after the job has started.
     func join(_ call: any ServiceCall) {
-        callers.wrappingAdd(1, ordering: .relaxed)
+        waiterCount.wrappingAdd(1, ordering: .relaxed)
         call.work = .hashing(self)
     }
 
     /// Removes a canceled call; a job that has no waiters when it starts is skipped.
     ///
     /// The slot stays taken until the job is dequeued; otherwise one host could fill the queue by canceling calls.
-    func abandon() { callers.wrappingSubtract(1, ordering: .relaxed) }
+    func abandon() { waiterCount.wrappingSubtract(1, ordering: .relaxed) }
 
     /// Runs `work` if any call still waits, and frees the slot; called once, on any thread.
     func use(_ work: () -> [UInt8]?) -> [UInt8]? {

@@ -228,7 +228,7 @@ extension RequestRouter {
     package func expiredKeyCountV2() throws(CallFailure) -> Int64 {
         guard context.status.totalBytes > 0 else { return 0 }
         return try context.reading { (keys, _) throws(StorageError) in
-            try V2Reader(keys.tree).expired()
+            try V2Reader(keys.tree).expiredCount()
         }
     }
 

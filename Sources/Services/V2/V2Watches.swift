@@ -10,7 +10,7 @@ internal import Storage
 
 /// One API v2 watch; confined to its event loop.
 package final class V2Watch {
-    let interest: V2WatchFilter
+    let eventFilter: V2WatchFilter
     /// Whether the watch continues after its first event.
     let isStream: Bool
     fileprivate var clientAddress = ""
@@ -22,10 +22,11 @@ package final class V2Watch {
     fileprivate let end: () -> Void
 
     fileprivate init(
-        _ interest: V2WatchFilter, isStream: Bool, next: Int64, send: @escaping ([UInt8]) -> Bool,
+        _ eventFilter: V2WatchFilter, isStream: Bool, next: Int64,
+        send: @escaping ([UInt8]) -> Bool,
         end: @escaping () -> Void
     ) {
-        self.interest = interest
+        self.eventFilter = eventFilter
         self.isStream = isStream
         self.next = next
         self.send = send
@@ -71,7 +72,7 @@ package final class V2Watches {
     ///   - end: called once, when the watch finishes.
     /// - Returns: the error if the watch is refused; otherwise nil.
     package func begin(
-        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client,
+        _ eventFilter: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client,
         from index: Int64,
         isStream: Bool, begin: (Int64, V2Watch) -> Void, send: @escaping ([UInt8]) -> Bool,
         end: @escaping () -> Void
@@ -87,7 +88,7 @@ package final class V2Watches {
             #endif
             if replaysHistory {
                 try reader.forEachEvent(from: index) { event in
-                    guard interest.includes(event, isPast: true) else { return true }
+                    guard eventFilter.includes(event, isPast: true) else { return true }
                     history.append(event.body)
                     byteCount += event.body.count
                     return isStream && byteCount < Self.historyBytesMax
@@ -98,7 +99,8 @@ package final class V2Watches {
         if let refusal = response.error { return refusal }
         if byteCount > 0 { try router.admitV2(responseBytes: byteCount, for: client) }
         let watch = V2Watch(
-            interest, isStream: isStream, next: max(index, response.index + 1), send: send, end: end
+            eventFilter, isStream: isStream, next: max(index, response.index + 1), send: send,
+            end: end
         )
         watch.clientAddress = client.remoteAddress ?? ""
         begin(response.index, watch)
@@ -110,7 +112,7 @@ package final class V2Watches {
         }
         if watches.isEmpty { (next, wereAllCreatedWithAuth) = (response.index + 1, true) }
         wereAllCreatedWithAuth = wereAllCreatedWithAuth && router.auth.state.isEnabled
-        watches[interest.path, default: []].append(watch)
+        watches[eventFilter.path, default: []].append(watch)
         // A discovery token does not depend on users or roles, so it needs no second check.
         guard client.discoveryToken == nil else { return nil }
         let number = admissions.admit()
@@ -140,8 +142,10 @@ package final class V2Watches {
 
     package func remove(_ watch: V2Watch) {
         unconfirmed.removeAll { $0.watch === watch || admissions.isConfirmed($0.number) }
-        watches[watch.interest.path]?.removeAll { $0 === watch }
-        if watches[watch.interest.path]?.isEmpty == true { watches[watch.interest.path] = nil }
+        watches[watch.eventFilter.path]?.removeAll { $0 === watch }
+        if watches[watch.eventFilter.path]?.isEmpty == true {
+            watches[watch.eventFilter.path] = nil
+        }
     }
 
     /// Finishes all watches, for example when the member stops or stalls.
@@ -192,7 +196,7 @@ package final class V2Watches {
     private func deliver(_ event: TreeEvent) {
         for path in paths(of: event) {
             for watch in watches[path] ?? []
-            where event.index >= watch.next && watch.interest.includes(event, isPast: false) {
+            where event.index >= watch.next && watch.eventFilter.includes(event, isPast: false) {
                 // If the event does not fit in memory, close the watch; its client retries from the same index.
                 let memory = router.context.memory
                 let fits = memory.admits(response: event.body.count)

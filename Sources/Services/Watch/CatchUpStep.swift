@@ -41,7 +41,7 @@ final class CatchUpStep {
     /// The revision being scanned.
     private var current: Int64
     /// The number of revisions that matched a watch.
-    private var revisions = 0
+    private var matchedRevisionCount = 0
     /// The size of the events, counted once per watch that receives them.
     private var byteCount = 0
     /// The total number of entries in the watches' `pending` arrays.
@@ -101,12 +101,12 @@ final class CatchUpStep {
                 }
             }
             changesRead += 1
-            if heldBytes > bytesMax, matchedRevision == current, revisions > 1 {
+            if heldBytes > bytesMax, matchedRevision == current, matchedRevisionCount > 1 {
                 if watchers.contains(where: { $0.nextRevision < current }) {
                     return endBeforeCurrentRevision()
                 }
                 // Only removed watches matched the earlier revisions, so go on: stopping would advance no watch.
-                revisions = 1
+                matchedRevisionCount = 1
             }
             try offer(cursor, reader)
         }
@@ -149,11 +149,11 @@ final class CatchUpStep {
 
     private var isFull: Bool {
         heldBytes > bytesMax || changesRead >= WatchLimits.catchUpChangesMax
-            || revisions >= WatchLimits.catchUpRevisionsMax
-            || isFullOfBytes
+            || matchedRevisionCount >= WatchLimits.catchUpRevisionsMax
+            || hasReachedByteLimit
     }
 
-    var isFullOfBytes: Bool { byteCount >= WatchLimits.catchUpBytesMax }
+    var hasReachedByteLimit: Bool { byteCount >= WatchLimits.catchUpBytesMax }
 
     /// Adds a change to each watch that matches it and has not seen it.
     private func offer(_ cursor: ChangeCursor, _ reader: KeyReader) throws(StorageError) {
@@ -186,7 +186,7 @@ final class CatchUpStep {
         if matchedRevision != revision {
             matchedRevision = revision
             matchedStart = Int32(events.count)
-            revisions += 1
+            matchedRevisionCount += 1
         }
         let hasPrevious = Self.hasPrevious(cursor, record)
         var plain: Int32?

@@ -26,7 +26,7 @@ final class RevisionTransfer {
     }
 
     /// Whether the second pass, which sends the events, has read them all.
-    var isRead: Bool { position == nil }
+    var hasReadAll: Bool { position == nil }
 
     /// Continues the first pass, which adds up the size of the events; sets `isMeasured` at the end.
     func measure(_ reader: KeyReader) throws(StorageError) {
@@ -42,7 +42,7 @@ final class RevisionTransfer {
 
     /// The next events: as many as fit into `bytesMax`, or a single larger one.
     ///
-    /// An empty result does not mean the end, because a call's work is limited; check `isRead`.
+    /// An empty result does not mean the end, because a call's work is limited; check `hasReadAll`.
     func nextEvents(_ reader: KeyReader, bytesMax: Int) throws(StorageError) -> [EncodedEvent] {
         var events: [EncodedEvent] = []
         var byteCount = 0

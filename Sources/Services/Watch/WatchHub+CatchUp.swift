@@ -46,7 +46,7 @@ extension WatchHub {
         step.isInQueueOrder = start != lowest
         read(step)
         // More watches in a step share more reading, but reach its byte limit sooner, so that each advances less.
-        let wanted = step.isFullOfBytes ? ready.count / 2 : ready.count * 2
+        let wanted = step.hasReachedByteLimit ? ready.count / 2 : ready.count * 2
         watchesPerStep = min(
             max(wanted, WatchLimits.catchUpWatchesMin), WatchLimits.catchUpWatchesMax)
     }

@@ -158,8 +158,8 @@ private struct BatchEncoder {
     private var plain: [EncodedEvent?]
     private var full: [EncodedEvent?]
     /// The work limit for reading this batch's previous values from the store; nil before the first read.
-    private var bound: ReadBudget?
-    /// Set when `bound` or `bytesLeft` is used up, or a read fails; no more previous values are read after that.
+    private var readBudget: ReadBudget?
+    /// Set when `readBudget` or `bytesLeft` is used up, or a read fails; no more previous values are read after that.
     private var hasStoppedReading = false
     /// The remaining memory for events with previous values.
     private var bytesLeft: Int
@@ -232,8 +232,8 @@ private struct BatchEncoder {
         _ event: ChangeEvent
     ) throws(StorageError) -> EncodedEvent {
         try store.read { (reader, _) throws(StorageError) -> EncodedEvent in
-            let end = bound ?? reader.stepBudget
-            bound = end
+            let end = readBudget ?? reader.stepBudget
+            readBudget = end
             let encoded = try reader.withChange(
                 event.previous, before: event.record.revision.main
             ) { key, record, value in

@@ -87,10 +87,10 @@ extension WatchHub {
         let fragmentBytes = fragmentBytesMax - head.encodedSize - Self.fragmentFlagBytes
         let events = try transfer.nextEvents(
             reader, bytesMax: watcher.wantsFragments ? min(fragmentBytes, partBytes) : partBytes)
-        guard transfer.unsentBytes >= 0, !transfer.isRead || transfer.unsentBytes == 0 else {
+        guard transfer.unsentBytes >= 0, !transfer.hasReadAll || transfer.unsentBytes == 0 else {
             return false
         }
-        guard !events.isEmpty else { return !transfer.isRead }
+        guard !events.isEmpty else { return !transfer.hasReadAll }
         head.fragment = watcher.wantsFragments && transfer.unsentBytes > 0
         var writer = ProtoWriter(capacity: head.encodedSize + events.byteCount)
         if watcher.wantsFragments || !transfer.hasBegun { writer.beginWatchResponse(head) }

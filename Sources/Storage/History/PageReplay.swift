@@ -78,7 +78,7 @@ package final class PageReplay {
         for _ in 0..<entry.changedPages {
             guard let step = body.varint(), step > 0, step <= pageCount - page else { return false }
             page += step
-            guard PageDiff.apply(&body, to: try open(page)) else { return false }
+            guard PageDiff.apply(&body, to: try loadForWriting(page)) else { return false }
         }
         return body.remaining == 0
     }
@@ -101,11 +101,11 @@ package final class PageReplay {
     private func resize(to count: UInt32) throws(StorageError) {
         while pageCount < count {
             pageCount += 1
-            _ = try open(pageCount, isNew: true)
+            _ = try loadForWriting(pageCount, isNew: true)
         }
         guard pageCount > count else { return }
         while pageCount > count {
-            _ = try open(pageCount)
+            _ = try loadForWriting(pageCount)
             slots[Int(pageCount) % slots.count] = Slot()
             pageCount -= 1
         }
@@ -113,7 +113,7 @@ package final class PageReplay {
     }
 
     /// Loads a page for modification, and removes its hash from `combinedHash`.
-    private func open(_ page: UInt32, isNew: Bool = false) throws(StorageError)
+    private func loadForWriting(_ page: UInt32, isNew: Bool = false) throws(StorageError)
         -> UnsafeMutableRawPointer
     {
         let slot = Int(page) % slots.count

@@ -89,7 +89,9 @@ package struct RevisionClock {
             if ArchiveBug.clockTrusted.isPlanted { return Evaluation(second: reading.second) }
         #endif
         guard Self.plausibleSeconds.contains(reading.second) else { return Evaluation() }
-        guard reading.peerLead == 0 else { return outvoted(reading, revision: revision) }
+        guard reading.peerLead == 0 else {
+            return distrustOutvotedClock(reading, revision: revision)
+        }
         var evaluation = Evaluation()
         if newest ?? 0 <= reading.second { overridesLaterTimes = false }
         let found = contradiction(of: reading, newest: newest).map {
@@ -135,7 +137,9 @@ package struct RevisionClock {
     }
 
     /// Stops trusting the clock because most peers disagree with it, and reports a jump if it has labeled revisions.
-    private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Evaluation {
+    private mutating func distrustOutvotedClock(_ reading: ClockReading, revision: Int64)
+        -> Evaluation
+    {
         guard offset.map(reading.agrees) == true else { return Evaluation() }
         defer { (offset, hasLabeled) = (nil, false) }
         guard hasLabeled else { return Evaluation() }

@@ -167,7 +167,7 @@ public final class Compactor {
         let loadsEnd = connection.pageLoads + pageLoadsMax
         defer { wasCutShort = !mayContinue(until: loadsEnd) }
         if !current.isScanned {
-            try advance(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
+            try scan(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
         }
         if current.isScanned { try remove(&current.removals, limit: limit, loadsEnd: loadsEnd) }
         guard current.isScanned, current.removals.isEmpty else {
@@ -187,7 +187,7 @@ public final class Compactor {
     }
 
     /// Scans the next changes of a window, hashes them, and lists the rows to remove.
-    private func advance(
+    private func scan(
         _ window: inout Window, through compacted: Int64, limit: Int, loadsEnd: Int
     ) throws(StorageError) {
         var hash = try meta.compactionHash(at: compacted, reaching: window.start)
@@ -203,7 +203,7 @@ public final class Compactor {
             window.isLast = try !walk.step()
             if window.isLast { break }
             try add(walk, to: &hash)
-            list(walk, in: &window, compacted: compacted)
+            listObsoleteRows(walk, in: &window, compacted: compacted)
         } while window.scannedCount < stepEnd && mayContinue(until: loadsEnd)
             && hash?.checksum.byteCount ?? 0 < hashedEnd
         if window.isLast { hash?.finish() }
@@ -216,7 +216,7 @@ public final class Compactor {
     }
 
     /// Lists the rows that the change in `row` makes obsolete.
-    private func list(_ row: Statement, in window: inout Window, compacted: Int64) {
+    private func listObsoleteRows(_ row: Statement, in window: inout Window, compacted: Int64) {
         let (revision, previous) = (row.integer(0), row.integer(1))
         var isOldTombstone =
             row.integer(2) == Schema.versionBias

@@ -5,7 +5,7 @@
 struct FileClaim {
     /// The state of the last completed checkpoint; a running checkpoint may have written newer pages.
     private(set) var base: StoreState
-    private(set) var isTaken = false
+    private(set) var isClaimed = false
     /// Whether checkpoints are paused, to keep the file from advancing past a snapshot that is fetched for a repair.
     private var areCheckpointsPaused = false
     /// The first failed write or sync; every later claim fails with this error.
@@ -22,32 +22,32 @@ struct FileClaim {
     mutating func takeForCheckpoint(isUrgent: Bool) throws(StorageError) -> Bool {
         try check()
         guard !areCheckpointsPaused || isUrgent else { return false }
-        isTaken = true
+        isClaimed = true
         return true
     }
 
     /// Claims the file for a repair; throws like `takeForCheckpoint`.
     mutating func takeForRepair() throws(StorageError) {
         try check()
-        isTaken = true
+        isClaimed = true
     }
 
     private func check() throws(StorageError) {
         if let failure { throw failure }
-        guard !isTaken else { throw .busy(what: "a checkpoint is running") }
+        guard !isClaimed else { throw .busy(what: "a checkpoint is running") }
     }
 
     /// Records that a checkpoint has durably advanced the file to `state`.
     mutating func advance(_ state: StoreState) {
         precondition(
-            isTaken && state.index > base.index,
+            isClaimed && state.index > base.index,
             "a checkpoint of \(state.index) ends, the file stands at \(base.index)")
         base = state
     }
 
-    mutating func release() { isTaken = false }
+    mutating func release() { isClaimed = false }
 
-    mutating func hold(_ isHeld: Bool) { areCheckpointsPaused = isHeld }
+    mutating func setCheckpointsPaused(_ isHeld: Bool) { areCheckpointsPaused = isHeld }
 
     /// Refuses all future claims, and returns the error that they will throw.
     mutating func fail(_ error: StorageError) -> StorageError {

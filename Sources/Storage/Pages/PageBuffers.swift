@@ -82,7 +82,7 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Retires all versions older than the one that is visible at the log index `oldest`.
-    mutating func retireBelow(_ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64) {
+    mutating func retireOlderVersions(_ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64) {
         guard let kept = slot.pointee.version(at: oldest) else { return }
         var next = kept.header.pointee.older.load(ordering: .relaxed)
         guard next != nil else { return }
@@ -200,7 +200,7 @@ struct PageBuffers: ~Copyable {
     /// The page is rejected if it is already cached, may be torn, or has since been overwritten by a checkpoint.
     ///
     /// - Returns: the buffer, or nil if it was rejected and returned to the pool.
-    mutating func install(
+    mutating func cacheImage(
         _ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>, expecting index: UInt64
     ) -> Frame? {
         guard slot.pointee.base.index == index,

@@ -42,14 +42,14 @@ extension PageStore {
             if StorageBug.snapshotNotProved.isPlanted { return true }
         #endif
         return withLock { shared in
-            shared.file.hold(true)
-            return !shared.file.isTaken
+            shared.file.setCheckpointsPaused(true)
+            return !shared.file.isClaimed
         }
     }
 
     /// Allows checkpoints again after `holdCheckpoints`.
     public func resumeCheckpoints() {
-        withLock { $0.file.hold(false) }
+        withLock { $0.file.setCheckpointsPaused(false) }
     }
 
     /// Releases the checkpoint's pin and its exclusive right to write the file, and marks the given pages dirty again.

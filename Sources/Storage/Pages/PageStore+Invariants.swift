@@ -82,7 +82,7 @@ extension PageStore {
             }
             // Test `isInFile` and not `base.index`, because a failed checkpoint advances `base.index` too. Accept any
             // page while the file is claimed, because a running checkpoint clears `isDirty` before it writes the page.
-            guard !version.header.pointee.isInFile, !slot.pointee.isDirty, !shared.file.isTaken
+            guard !version.header.pointee.isInFile, !slot.pointee.isDirty, !shared.file.isClaimed
             else { return nil }
             return "page \(page): no checkpoint will write version \(version.index)"
         }

@@ -21,7 +21,7 @@ extension PageStore {
     /// Makes the committed state visible to readers.
     func admitReaders() {
         guard let old = published.replace(by: batches.committed) else { return }
-        withLock { $0.states.append(old, epoch: $0.buffers.epoch) }
+        withLock { $0.retiredStates.append(old, epoch: $0.buffers.epoch) }
     }
 
     /// Rolls the tip back to `index`, and drops the writes that are not yet part of a log entry; writer thread only.

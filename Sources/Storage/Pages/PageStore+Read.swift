@@ -29,13 +29,13 @@ extension PageStore {
         return try loadIntoCache(page, slot, at: index, for: reader)
     }
 
-    /// Returns the page as of `index`, in the `spare` buffer if it cannot be cached; writer thread only.
+    /// Returns the page as of `index`, in `sparePage` if it cannot be cached; writer thread only.
     func bytes(of page: UInt32, at index: UInt64) throws(StorageError) -> UnsafeRawPointer {
         if let frame = try frame(of: page, at: index, for: readers.writer) {
             return UnsafeRawPointer(frame.bytes)
         }
-        try copy(page, at: index, to: spare.bytes, for: readers.writer)
-        return UnsafeRawPointer(spare.bytes)
+        try copy(page, at: index, to: sparePage.bytes, for: readers.writer)
+        return UnsafeRawPointer(sparePage.bytes)
     }
 
     /// Copies a page as of `index`, reading the file if necessary, without adding the page to the cache.
@@ -91,7 +91,7 @@ extension PageStore {
             }
             frame.header.pointee.hash = image.hash
             let installed = withLock {
-                $0.buffers.install(frame, slot, expecting: image.index)
+                $0.buffers.cacheImage(frame, slot, expecting: image.index)
             }
             if let installed { return installed }
             // A checkpoint or another reader won the race, so repeat the lookup.

@@ -29,7 +29,7 @@ public struct PageImage: Equatable, Sendable {
 
 extension PageStore {
     /// What the file should hold: the last checkpoint's state, and the indexes and hashes of consecutive pages.
-    private struct Expected {
+    private struct ExpectedPages {
         var base: StoreState
         var images: [BaseImage.Fields]
     }
@@ -82,10 +82,10 @@ extension PageStore {
         }
     }
 
-    private func expected(_ first: UInt32, _ count: Int) -> Expected {
+    private func expected(_ first: UInt32, _ count: Int) -> ExpectedPages {
         withLock { shared in
             let images = (0..<UInt32(count)).map { table[first + $0].pointee.base.fields }
-            return Expected(base: shared.file.base, images: images)
+            return ExpectedPages(base: shared.file.base, images: images)
         }
     }
 
@@ -112,7 +112,7 @@ extension PageStore {
     {
         let slot = table[page]
         return withLock { shared in
-            !shared.file.isTaken && shared.file.base == before && !slot.pointee.base.isSuspect
+            !shared.file.isClaimed && shared.file.base == before && !slot.pointee.base.isSuspect
                 && slot.pointee.base.index == index && slot.pointee.newest == nil
         }
     }

@@ -97,7 +97,7 @@ extension PageStore {
             }
             payloads.append(payload)
             guard entry.isContinued else {
-                pending.encode(PageBatch(state: state, pages: pages), after: parts)
+                pending.setEncoded(PageBatch(state: state, pages: pages), after: parts)
                 return payloads
             }
             parts.append(PageBatch(state: state, pages: pages))

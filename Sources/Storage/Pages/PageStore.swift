@@ -41,7 +41,7 @@ public final class PageStore: @unchecked Sendable {
     /// Scratch space for encoding and decompressing entries; writer thread only.
     var buffer = EntryBuffer()
     /// Scratch space for a page that cannot be cached; writer thread only.
-    let spare = SparePage()
+    let sparePage = SparePage()
     /// The log record of a checkpoint that a crash interrupted, until redo has reached its index; writer thread only.
     ///
     /// Redo is the replay of the log at startup, which restores the pages that the checkpoint may have torn.

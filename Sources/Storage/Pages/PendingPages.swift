@@ -49,7 +49,7 @@ struct PendingPages {
     }
 
     /// Stores the encoded batch until `PageStore.seal` assigns its index.
-    mutating func encode(_ batch: PageBatch, after parts: [PageBatch] = []) {
+    mutating func setEncoded(_ batch: PageBatch, after parts: [PageBatch] = []) {
         (encoded, earlierParts) = (batch, parts)
     }
 

@@ -14,7 +14,7 @@ struct ReaderSlot: ~Copyable {
     /// The log index of the state that the reader has pinned, or `idle`.
     let pin = Atomic<UInt64>(ReaderSlot.idle)
     /// Whether the slot is allocated; guarded by the store's lock.
-    var isTaken = false
+    var isAllocated = false
     /// See `Connection.isOverdue`; only the owner's thread uses it.
     var isOverdue = false
     /// The number of pages read from the file for this reader; only the owner's thread uses it.
@@ -42,8 +42,8 @@ struct ReaderSlots: ~Copyable {
             (slots + position).initialize(to: ReaderSlot())
         }
         (writer, checkpoint) = (slots, slots + 1)
-        writer.pointee.isTaken = true
-        checkpoint.pointee.isTaken = true
+        writer.pointee.isAllocated = true
+        checkpoint.pointee.isAllocated = true
     }
 
     deinit {
@@ -52,8 +52,8 @@ struct ReaderSlots: ~Copyable {
 
     /// Allocates a slot, or returns nil if all are taken; call under the store's lock.
     func take() -> UnsafeMutablePointer<ReaderSlot>? {
-        for position in 0..<PageLimits.readersMax where !slots[position].isTaken {
-            slots[position].isTaken = true
+        for position in 0..<PageLimits.readersMax where !slots[position].isAllocated {
+            slots[position].isAllocated = true
             used.store(max(used.load(ordering: .relaxed), position + 1), ordering: .relaxed)
             return slots + position
         }
@@ -63,7 +63,7 @@ struct ReaderSlots: ~Copyable {
     /// Frees a slot; call under the store's lock.
     func release(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         clear(slot)
-        slot.pointee.isTaken = false
+        slot.pointee.isAllocated = false
     }
 
     /// Clears a slot's pin and epoch without freeing the slot.

@@ -8,7 +8,7 @@ struct SharedPages: ~Copyable {
     var dirty = DirtyPages()
     var residual = ResidualPages()
     /// Replaced published states that a reader may still be copying.
-    var states = RetiredStates()
+    var retiredStates = RetiredStates()
     var failures = StoreFailures()
     /// The oldest log index at which a reader can still read; page versions that only earlier states need are released.
     private(set) var collectedIndex: UInt64 = 0
@@ -26,11 +26,11 @@ struct SharedPages: ~Copyable {
     ) {
         collectedIndex = max(collectedIndex, oldest)
         while let pages = batches.takeOldest(through: oldest) {
-            for page in pages { buffers.retireBelow(table[page], oldest) }
+            for page in pages { buffers.retireOlderVersions(table[page], oldest) }
         }
         // Do not release checkpointed versions while a checkpoint runs; it does that itself when it completes. Until
         // then the file may lack the versions marked `isInFile`, and the old copies kept for readers must stay linked.
-        if !file.isTaken, residual.shouldRetry(oldest: oldest) {
+        if !file.isClaimed, residual.shouldRetry(oldest: oldest) {
             releaseResidual(oldest: oldest, table)
         }
     }
@@ -44,7 +44,7 @@ struct SharedPages: ~Copyable {
     mutating func reclaim(_ readers: borrowing ReaderSlots) {
         let (now, oldest) = readers.advance()
         buffers.reclaim(before: oldest, now: now)
-        states.free(before: oldest)
+        retiredStates.free(before: oldest)
     }
 
     /// Returns a buffer for caching a page of the file; nil if slow readers keep too many evicted buffers from reuse.

@@ -42,7 +42,7 @@ private struct NeighborRuns {
     private let runs: Range<Int>
     private var queue: [Int] = []
     private var known: Set<Int> = []
-    private var taken = 0
+    private var nextPosition = 0
 
     init(pageCount: UInt32) {
         runs = 0..<(Int(pageCount) + Self.runPages - 1) / Self.runPages
@@ -59,8 +59,8 @@ private struct NeighborRuns {
     }
 
     mutating func next() -> Int? {
-        guard taken < queue.count else { return nil }
-        taken += 1
-        return queue[taken - 1]
+        guard nextPosition < queue.count else { return nil }
+        nextPosition += 1
+        return queue[nextPosition - 1]
     }
 }

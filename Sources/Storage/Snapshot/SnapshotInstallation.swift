@@ -49,7 +49,7 @@ extension SnapshotStaging {
         let firstNewPage: UInt32
         do throws(StorageError) {
             firstNewPage = try work.growDatabase()
-        } catch .disk(.full) where work.hasDatabase {
+        } catch .disk(.full) where work.hasOldDatabase {
             // Keeping the snapshot would keep the disk full, and every later startup would fail in the same way.
             try discard(disk: disk, directory: directory)
             return .discarded(reason: "there is no space for it")
@@ -166,7 +166,7 @@ private struct SnapshotInstall {
     }
 
     /// Whether an old database exists to fall back on if the snapshot cannot be installed.
-    var hasDatabase: Bool { found != nil }
+    var hasOldDatabase: Bool { found != nil }
 
     /// Writes the pages past the end of the old files, which allocates the disk space that the new database needs.
     ///

@@ -222,7 +222,7 @@ public final class SnapshotStaging {
         do throws(DiskError) {
             try pages.append(records, headers)
         } catch {
-            throw latch(error)
+            throw recordIfPermanent(error)
         }
         newest = state
         lastPage = last
@@ -261,12 +261,12 @@ public final class SnapshotStaging {
             try manifest.store(disk, folder)
         } catch {
             // A full disk is not permanent here, unlike in the sync above: the old or the new manifest is intact.
-            throw latch(error)
+            throw recordIfPermanent(error)
         }
         unsavedBytes = 0
     }
 
-    private func latch(_ error: DiskError) -> StorageError {
+    private func recordIfPermanent(_ error: DiskError) -> StorageError {
         if case .full = error { return .disk(error) }
         failure = .disk(error)
         return .disk(error)

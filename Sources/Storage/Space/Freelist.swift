@@ -49,7 +49,7 @@ struct Freelist {
 
     /// The list, reordered to start with the free pages that SQLite needs to shrink the file by `count` pages.
     func ordered(count: Int) -> [Trunk] {
-        let first = consumed(count: count)
+        let first = pagesTakenByVacuum(count: count)
         var isTaken = [Bool](repeating: false, count: isFree.count)
         for page in first { isTaken[Int(page)] = true }
         var result = stride(from: 0, to: first.count, by: Self.leavesMax + 1).map { start in
@@ -75,7 +75,7 @@ struct Freelist {
     ///
     /// If the file's last page is free, a step takes that page. Otherwise it takes the lowest free page, and moves the
     /// last page's contents there.
-    private func consumed(count: Int) -> [UInt32] {
+    private func pagesTakenByVacuum(count: Int) -> [UInt32] {
         var pages: [UInt32] = []
         var (low, high) = (UInt32(2), pageCount)
         while pages.count < min(count, Int(freeCount)), low <= high {

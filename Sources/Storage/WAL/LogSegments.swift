@@ -53,7 +53,7 @@ struct LogSegments {
     var nextSequence: UInt64 { (spares.last?.sequence ?? active?.sequence ?? 0) + 1 }
     var isFull: Bool { preallocationFoundDiskFull || writeFoundDiskFull }
 
-    mutating func recordPrepareFull() { preallocationFoundDiskFull = true }
+    mutating func recordPreallocationFull() { preallocationFoundDiskFull = true }
     mutating func recordWriteFull() { writeFoundDiskFull = true }
 
     /// Whether a spare must be preallocated; if there already is one, this also clears `preallocationFoundDiskFull`.

@@ -210,7 +210,7 @@ extension LogStore {
         do throws(DiskError) {
             try body()
         } catch {
-            guard case .full = error else { throw latch(error) }
+            guard case .full = error else { throw failPermanently(error) }
             withLock { segments.recordWriteFull() }
             throw .disk(error)
         }
@@ -224,7 +224,7 @@ extension LogStore {
         do throws(DiskError) {
             try file.sync()
         } catch {
-            throw latch(error)
+            throw failPermanently(error)
         }
     }
 }

@@ -134,7 +134,7 @@ extension LogStore {
             isRecycled = try install(old, as: sequence) != nil
         }
         if !isRecycled {
-            try latchingFailure { () throws(DiskError) in
+            try failingPermanentlyOnError { () throws(DiskError) in
                 try disk.remove(old)
                 try disk.syncDirectory(directory)
             }
@@ -153,13 +153,13 @@ extension LogStore {
         do throws(DiskError) {
             try fillScratch(scratch, leaving: kept)
         } catch {
-            guard error.isTransient else { throw latch(error) }
-            try latchingFailure { () throws(DiskError) in try disk.remove(scratch) }
-            throw recordPrepareFailure(error)
+            guard error.isTransient else { throw failPermanently(error) }
+            try failingPermanentlyOnError { () throws(DiskError) in try disk.remove(scratch) }
+            throw recordHousekeepingFailure(error)
         }
         let sequence = withLock { segments.nextSequence }
         if let spare = try install(scratch, as: sequence) { return spare }
-        throw recordPrepareFailure(.full(path: directory))
+        throw recordHousekeepingFailure(.full(path: directory))
     }
 
     /// Deletes the newest spare to free space after a write to the log found the disk full.
@@ -172,7 +172,7 @@ extension LogStore {
         defer { housekeeping.unlock() }
         let sequence = withLock { segments.releaseLastSpare(keeping: needsSpare ? 1 : 0) }
         guard let sequence else { return false }
-        try latchingFailure { () throws(DiskError) in
+        try failingPermanentlyOnError { () throws(DiskError) in
             try disk.remove(path(sequence))
             try disk.syncDirectory(directory)
         }
@@ -180,8 +180,8 @@ extension LogStore {
     }
 
     /// Records that housekeeping ran out of disk space or file descriptors, so that the owner calls `retry`.
-    private func recordPrepareFailure(_ error: DiskError) -> StorageError {
-        withLock { segments.recordPrepareFull() }
+    private func recordHousekeepingFailure(_ error: DiskError) -> StorageError {
+        withLock { segments.recordPreallocationFull() }
         return .disk(error)
     }
 
@@ -194,10 +194,10 @@ extension LogStore {
             switch error {
             // `.notFound`: an earlier attempt renamed or removed the file, then failed for lack of file descriptors.
             case .full, .notFound: return nil
-            default: throw latch(error)
+            default: throw failPermanently(error)
             }
         }
-        let file = try latchingFailure { () throws(DiskError) in
+        let file = try failingPermanentlyOnError { () throws(DiskError) in
             try disk.syncDirectory(directory)
             return try disk.open(new, create: false)
         }
@@ -237,12 +237,14 @@ extension LogStore {
     /// Runs disk calls, and fails the log permanently on any error except a lack of file descriptors.
     ///
     /// A call that lacked a descriptor had no effect, so the next `housekeep` can complete the work.
-    private func latchingFailure<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
+    private func failingPermanentlyOnError<R>(_ body: () throws(DiskError) -> R)
+        throws(StorageError) -> R
+    {
         do throws(DiskError) {
             return try body()
         } catch {
-            guard !error.isOutOfDescriptors else { throw recordPrepareFailure(error) }
-            throw latch(error)
+            guard !error.isOutOfDescriptors else { throw recordHousekeepingFailure(error) }
+            throw failPermanently(error)
         }
     }
 }

@@ -41,7 +41,7 @@ extension LogStore {
             try disk.syncDirectory(directory)
         } catch {
             // On a full disk the old name stays, and is still a valid lower bound.
-            guard error.isTransient else { throw latch(error) }
+            guard error.isTransient else { throw failPermanently(error) }
         }
     }
 }

@@ -119,7 +119,7 @@ public final class LogStore: @unchecked Sendable {
     }
 
     /// Fails the log permanently, and returns the error that every later call throws.
-    func latch(_ error: DiskError) -> StorageError {
+    func failPermanently(_ error: DiskError) -> StorageError {
         monitor.lock()
         defer { monitor.unlock() }
         let latched = failure ?? StorageError.disk(error).asPermanent

@@ -163,7 +163,7 @@ import TestSupport
         // Then it can still rejoin, and that ends it
         let joined = try claim("existing", in: directory, ask: cluster.respond)
         #expect(joined.identity == Identity(clusterID: 0xc1, memberID: 7))
-        #expect(try !directory.wasRefused())
+        #expect(try !directory.wasBootstrapRefused())
     }
 
     @Test("bootstrap: a refusal counts also if a crash has left the founder's identity beside it")

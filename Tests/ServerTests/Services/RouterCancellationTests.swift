@@ -187,7 +187,7 @@ import Transport
     )
     func arrivalBetweenLeaders() throws {
         let rig = try RouterRig()
-        rig.rig.status.leaderLost = rig.loop.now
+        rig.rig.status.leaderLostAt = rig.loop.now
         rig.rig.status.leader = nil
         let early = watch(rig, key: "k", needsLeader: true)
         #expect(early.isOpen)

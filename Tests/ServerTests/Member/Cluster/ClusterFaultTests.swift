@@ -160,7 +160,7 @@ import Transport
             cluster[leader].send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         }
         cluster.settle()
-        #expect(cluster[leader].replica.reads.coalescer.last == 20)
+        #expect(cluster[leader].replica.reads.coalescer.lastGroupSize == 20)
     }
 
     // A follower's request proves that the leader led when it was sent. The leader may stall, and its answer come after

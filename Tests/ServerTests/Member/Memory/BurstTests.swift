@@ -17,7 +17,7 @@ import Testing
 
     /// A cluster in which both requests have responses of 50 kB.
     private func cluster() throws -> (ClusterWorld, leader: Int) {
-        let cluster = try ClusterWorld(3) { $0.keep(to: Self.budget) }
+        let cluster = try ClusterWorld(3) { $0.constrain(to: Self.budget) }
         let leader = try #require(cluster.awaitLeader())
         _ = cluster.ask(leader, .leaseGrant(LeaseGrantRequest(ttl: 600, id: 7)))
         for number in 0..<100 {

@@ -27,7 +27,7 @@ import Testing
     @Test("the smallest member limits a deletion, also while it is down", arguments: [false, true])
     func smallestMember(isDown: Bool) throws {
         let cluster = try ClusterWorld(3) { settings in
-            if settings.member.id == ClusterWorld.id(2) { settings.keep(to: Self.small) }
+            if settings.member.id == ClusterWorld.id(2) { settings.constrain(to: Self.small) }
         }
         cluster.isolate(2)
         let leader = try #require(cluster.awaitLeader())
@@ -46,7 +46,7 @@ import Testing
     /// A leader that has never heard from member 2, and a write that is too large for that member.
     private func uninformedLeader() throws -> (ClusterWorld, Int, ReplicaRequest.Body) {
         let cluster = try ClusterWorld(3) { settings in
-            if settings.member.id == ClusterWorld.id(2) { settings.keep(to: Self.small) }
+            if settings.member.id == ClusterWorld.id(2) { settings.constrain(to: Self.small) }
             (settings.executor.acceptedFormat, settings.partBytesMax) = (.encodedValues, 100_000)
         }
         // The format needs the consent of all members, which would reveal the limit to the first leader.
@@ -104,7 +104,7 @@ import Testing
 
     @Test("users and roles grow only within the budget, and can always shrink")
     func auth() throws {
-        let rig = try ReplicaRig.started { $0.keep(to: Self.small) }
+        let rig = try ReplicaRig.started { $0.constrain(to: Self.small) }
         let roles = ["a", "b"].map { AuthNameRequest(name: String(repeating: $0, count: 10_000)) }
         #expect(isServed(rig.ask(.auth(.addRole(roles[0])))))
         #expect(rig.ask(.auth(.addRole(roles[1]))) == .failure(EtcdError.tooManyRequests.status))
@@ -122,7 +122,7 @@ import Testing
             #expect(isServed(before.ask(.put(PutRequest(key: key, lease: id)))))
         }
         let rig = try ReplicaRig(disk: before.disk.afterCrash(.everything)) {
-            $0.keep(to: Self.small)
+            $0.constrain(to: Self.small)
         }
         rig.start()
         for _ in 0..<100 {

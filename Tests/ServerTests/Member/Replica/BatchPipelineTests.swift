@@ -85,11 +85,11 @@ import Testing
     func orphans() {
         var batches = BatchPipeline()
         for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }
-        batches.orphan()
+        batches.orphanAll()
         #expect(batches.isEmpty && batches.takeCommitted(through: 9)?.index == nil)
         // A later leadership of the same member has used an index again
         batches.add(Self.batch(5, term: 3))
-        batches.orphan()
+        batches.orphanAll()
         func decided(term: Term, index: LogIndex) -> [LogIndex] {
             batches.takeOrphans(decidedBy: EntryID(term: term, index: index)).map(\.index)
         }

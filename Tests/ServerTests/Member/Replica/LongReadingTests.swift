@@ -119,7 +119,7 @@ import Testing
             executor.leases.insert(
                 Lease(
                     id: id, timeToLive: 1000, deadline: Tick(milliseconds: 1_000_000),
-                    checkpointed: 1000))
+                    persistedTimeToLive: 1000))
         }
         rig.send(.leaseLeases)
         rig.turn()

@@ -10,7 +10,7 @@ private final class FakeUsage: PageUsage {
     var overlayBytes = 0
     var retiredBytes = 0
     var dirtyBytes = 0
-    var servesOldReader = false
+    var hasOldReader = false
     /// What is let go of once somebody looks.
     var collectable = 0
 
@@ -55,7 +55,7 @@ private final class FakeUsage: PageUsage {
         #expect(memory.delaysBatch(after: pause - 1) && !memory.delaysBatch(after: pause))
         usage.overlayBytes += 1 << ReplicaLimits.overlayShift
         #expect(memory.delaysBatch(after: 2 * pause - 1) && !memory.delaysBatch(after: 2 * pause))
-        usage.servesOldReader = true
+        usage.hasOldReader = true
         #expect(!memory.delaysBatch(after: 0))
         usage.dirtyBytes = ReplicaLimits.overlayBytesMax + 1
         #expect(memory.delaysBatch(after: pause - 1) && !memory.delaysBatch(after: pause))
@@ -63,11 +63,11 @@ private final class FakeUsage: PageUsage {
 
     @Test("memory: packing spares a copy of an old state once that keeps some")
     func copies() {
-        (usage.overlayBytes, usage.servesOldReader) = (6, true)
+        (usage.overlayBytes, usage.hasOldReader) = (6, true)
         #expect(!memory.holdsMuchForOldReader)
         usage.overlayBytes = 7
         #expect(memory.holdsMuchForOldReader)
-        usage.servesOldReader = false
+        usage.hasOldReader = false
         #expect(!memory.holdsMuchForOldReader)
     }
 }

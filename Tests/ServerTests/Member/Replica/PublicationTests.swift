@@ -18,10 +18,10 @@ import Testing
     func loops() {
         var publication = Publication(loopCount: 3)
         #expect(publication.loops == 0..<3 && !publication.isWatched)
-        publication.watch(by: 1, true)
+        publication.setSubscription(by: 1, true)
         #expect(
             publication.isWatched && publication.isWatched(by: 1) && !publication.isWatched(by: 2))
-        publication.watch(by: 1, false)
+        publication.setSubscription(by: 1, false)
         #expect(!publication.isWatched)
     }
 }

@@ -170,7 +170,7 @@ import TestSupport
         #expect(Set(ids).count == ids.count)
         rig.settle(after: ReplicaLimits.failedWorkPauseMilliseconds)
         let lease = try #require(rig.replica.tip?.executor.leases[5])
-        #expect((3100...3200).contains(lease.checkpointed))
+        #expect((3100...3200).contains(lease.persistedTimeToLive))
     }
 
     // Without this, they are refused for a page that they do not need; on a sole member again with each attempt to

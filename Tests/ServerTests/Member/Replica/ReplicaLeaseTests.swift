@@ -385,7 +385,7 @@ import Transport
             return rig.executor.leases[7]
         }
         let written = try begin(5000)
-        #expect(written?.checkpointed == 5)
+        #expect(written?.persistedTimeToLive == 5)
         #expect(try begin(10_000) == written)
     }
 

@@ -123,7 +123,7 @@ import Testing
             Self.put(10), renewal(1), Self.put(20), renewal(2), renewal(3),
         ])
         var capacity = 2
-        let taken = queue.takePriority { _ in
+        let taken = queue.takePriorityRequests { _ in
             capacity -= 1
             return capacity >= 0
         }

@@ -11,7 +11,7 @@ import Testing
     private static func lease(_ id: Int64, ttl: Int64, at now: UInt64) -> Lease {
         Lease(
             id: id, timeToLive: ttl, deadline: Tick(milliseconds: now + UInt64(ttl) * 1000),
-            checkpointed: ttl)
+            persistedTimeToLive: ttl)
     }
 
     @Test("clock: a lease is due at its deadline and not a millisecond before")

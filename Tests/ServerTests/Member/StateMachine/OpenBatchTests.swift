@@ -20,7 +20,7 @@ import Testing
 
     private static func lease(_ id: Int64, until deadline: UInt64) -> Lease {
         Lease(
-            id: id, timeToLive: 10, deadline: Tick(milliseconds: deadline), checkpointed: 10)
+            id: id, timeToLive: 10, deadline: Tick(milliseconds: deadline), persistedTimeToLive: 10)
     }
 
     @Test("open batch: changes are handed over once, and not even made where nobody wants them")

@@ -14,7 +14,7 @@ import Testing
     private static func clock(_ board: SharedLeases) -> LeaseClock {
         var clock = LeaseClock()
         clock.use(board)
-        clock.insert(Lease(id: 1, timeToLive: 2, deadline: tick(2_000), checkpointed: 2))
+        clock.insert(Lease(id: 1, timeToLive: 2, deadline: tick(2_000), persistedTimeToLive: 2))
         if let lease = clock[1] { clock.share(lease) }
         return clock
     }

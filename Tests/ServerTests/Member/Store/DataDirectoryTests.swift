@@ -106,7 +106,7 @@ import TestSupport
             }
             let left = try DataDirectory(path: "data", disk: disk.afterCrash(survival))
             let identity = try left.identity()
-            let wasRefused = try left.wasRefused()
+            let wasRefused = try left.wasBootstrapRefused()
             #expect(identity != nil || wasRefused, "\(survival) after \(operations)")
             #expect(!isRefused || identity == nil && wasRefused, "\(survival)")
         }

@@ -155,7 +155,7 @@ private struct TreeRig {
         #expect(try tree.reader.firstExpiry()?.end != nil)
         _ = try tree.run(.expire, "/")
         #expect(try tree.rows("v2_node") == 0)
-        #expect(try tree.reader.expired() == 1)
+        #expect(try tree.reader.expiredCount() == 1)
         #expect(try tree.reader.firstExpiry()?.end == nil)
     }
 
