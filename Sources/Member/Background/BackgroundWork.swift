@@ -53,13 +53,13 @@ struct BackgroundWork {
     private var keepAlivesAwaitingRevocation: [(lease: Int64, response: ProposedBatch.Response)] =
         []
     private var nextCompactionStep: Tick?
-    /// Its steps wait until compaction has finished, because compaction leaves pages partly empty.
+    /// Defragmentation waits until compaction has finished, because compaction leaves pages partly empty.
     private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
     /// The start of the turn that ran the last step; nil once that turn has ended.
     private var stepBegan: Tick?
-    /// The estimated cost of a page read in these steps; unlike requests, compaction reads old, often uncached pages.
+    /// The estimated cost of a page read in background steps, which unlike requests read old, often uncached pages.
     private var stepLoadCost = PageLoadCost(loads: 0)
     /// The total pages that compaction, defragmentation and value rewriting have read from the database file.
     private var stepLoads = 0
@@ -160,8 +160,8 @@ struct BackgroundWork {
 
     /// Called at the end of a turn; if the turn ran a step, postpones the next step by at least the turn's duration.
     ///
-    /// The pause was scheduled from the start of the turn. Without this correction, a step that takes as long as the
-    /// pause would be followed by the next at once, and delay all clients.
+    /// Each step schedules the next one after a pause, counted from the start of the turn. Without this correction, a
+    /// step that takes as long as the pause would be followed by the next at once, and delay all clients.
     mutating func ended(turn began: Tick, at now: Tick) {
         guard stepBegan == began else { return }
         stepBegan = nil

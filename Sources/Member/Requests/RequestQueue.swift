@@ -183,7 +183,9 @@ struct RequestQueue {
 
     /// The requests that `promote` moves forward besides the light ones; the cases rotate, so that no kind starves.
     private enum Favored {
-        /// One request (the first high-priority one, or else the first outside a burst), then the small ones of bursts.
+        /// A single request, followed by the small requests of bursts.
+        ///
+        /// That request is the first with high priority or, if there is none, the first that is not part of a burst.
         case isolated
         /// The small requests of bursts.
         case small
@@ -252,7 +254,7 @@ struct RequestQueue {
         return expired
     }
 
-    /// Takes the high-priority and light requests that satisfy `isWanted`, oldest first.
+    /// Takes the high-priority and light requests that satisfy `isWanted`, in queue order.
     mutating func takePriorityRequests(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest]
     {
         guard items[start...].contains(where: \.hasPriority) else { return [] }

@@ -12,7 +12,7 @@ internal import Glibc
 /// A checkpoint of the state that was committed when it began; confined to the thread that drives it.
 public final class Checkpoint {
     private enum Phase: Equatable {
-        case announced
+        case awaitingIntent
         case pages(next: Int)
         case side(next: Int)
         case meta
@@ -23,10 +23,11 @@ public final class Checkpoint {
     private let from: StoreState
     private let pages: [UInt32]
     private let cut: [UInt32]
+    /// A buffer for consecutive pages, which are written with one call.
     private let run = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
     private let pagesPerSync: Int
-    private var phase = Phase.announced
+    private var phase = Phase.awaitingIntent
     private var unsyncedPages = 0
     private var hasFailed = false
     /// The state that the database file holds once the checkpoint completes.
@@ -51,7 +52,7 @@ public final class Checkpoint {
     deinit {
         if phase != .done {
             // A checkpoint abandoned midway leaves the file in an unknown state, so later checkpoints must fail.
-            if phase != .announced && !hasFailed {
+            if phase != .awaitingIntent && !hasFailed {
                 store.failCheckpoint(
                     .disk(
                         .failed(
@@ -69,7 +70,7 @@ public final class Checkpoint {
 
     /// Allows writing to begin; call once the intent, and with it every entry up to `target.index`, is durable.
     public func intentIsDurable() {
-        precondition(phase == .announced, "the intent was announced twice")
+        precondition(phase == .awaitingIntent, "the intent was announced twice")
         phase = .pages(next: 0)
     }
 
@@ -80,16 +81,16 @@ public final class Checkpoint {
 
     /// Does the next step, which writes at most `pages` pages or checksums and may sync; returns true when complete.
     ///
-    /// - Throws: `disk(.full)` if a write ran out of space, or `corruptPage` if the file's old copy of a page, which a
-    ///   reader still needs, cannot be read. In these two cases, drop this checkpoint and begin another later. Any
-    ///   other failure is permanent: the store refuses further checkpoints, and the next startup repairs the file by
-    ///   replaying the log. Do not call `step` again after any error.
+    /// - Throws: `disk(.full)` if pages or checksums did not fit, or `corruptPage` if the file's old copy of a page,
+    ///   which a reader still needs, cannot be read. In these two cases, drop this checkpoint and begin another later.
+    ///   Any other failure, including a full disk for db.meta, is permanent: the store refuses further checkpoints, and
+    ///   the next startup repairs the file by replaying the log. Do not call `step` again after any error.
     public func step(pages limit: Int) throws(StorageError) -> Bool {
         precondition(limit > 0, "a step of \(limit) pages")
         precondition(!hasFailed, "a step after a failure")
         do {
             switch phase {
-            case .announced: preconditionFailure("a step before the intent was durable")
+            case .awaitingIntent: preconditionFailure("a step before the intent was durable")
             case .pages(let next): try writePages(from: next, limit: limit)
             case .side(let next): try writeChecksums(from: next, limit: limit)
             case .meta: try finish()

@@ -28,7 +28,7 @@ extension LogStore {
         withLock { table.drop(through: min(index, table.last)) }
     }
 
-    /// The highest index that can be released so that lagging members still find `keepingBytes` of log up to `index`.
+    /// The highest index that can be released while keeping the `keepingBytes` before `index`, for lagging members.
     ///
     /// Only whole segments are released, so with 64 MiB segments a limit of 256 MiB keeps 256 to 320 MiB.
     /// - Parameters:
@@ -146,7 +146,7 @@ extension LogStore {
     ///
     /// Compared with only reserving the space, writing the zeros makes later syncs a third cheaper, and keeps those
     /// syncs from running out of space. Where syncs cost nothing, as on an in-memory file system, the space is only
-    /// reserved.
+    /// reserved; `allocate` declines on all other disks.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"
