@@ -1,7 +1,7 @@
 // Checkpoint.swift: writes committed pages to the database file, in steps that any single thread can drive.
 // Belongs here: the order of writes and syncs. Never here: the thread, the log (the caller appends the intent).
 // Source: Docs.docc/Pages.md, "Checkpoint" with its crash cases.
-//   announced --intentIsDurable()--> pages --step()--> side --step()--> meta --step()--> done
+//   awaitingIntent --intentIsDurable()--> pages --step()--> side --step()--> meta --step()--> done
 // The intent is a log record that lists the pages to be written, so that recovery knows which ones a crash may have
 // torn. The phases write the pages to `db`, their checksums to `db.pages` (side), and the new state to `db.meta`.
 // Invariants: nothing is written before the intent is durable; `db.meta` is written only after the pages and their
