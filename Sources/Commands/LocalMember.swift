@@ -1,6 +1,6 @@
 // LocalMember.swift: the configuration of the member on this machine, so that commands need no flags there.
 // Belongs here: finding that configuration. Never here: using it (EndpointFlags.swift, PeerCommandClient.swift).
-// Only process 1 is inspected, because any user could name another process "martlet".
+// Of the running processes, only process 1 is inspected, because any user could name another one "martlet".
 
 internal import Etcd
 internal import Glibc

@@ -64,7 +64,7 @@ struct PeerCommandClient {
                 + "certificate or join token. Run it on a member's machine, or unset the variable")
     }
 
-    /// Probes one element of `--members`; returns the first address that responds with its response, or nil.
+    /// Probes one element of `--members`; returns the first responding address and its response, or nil.
     ///
     /// - Parameter fault: set to the first resolution or connection error.
     func probe(
@@ -77,7 +77,8 @@ struct PeerCommandClient {
             peerRequests.probe(at: target) { faults.append($0) }.map { (target, $0) }
         }
         fault = faults.first
-        // Otherwise the first responder would bootstrap a cluster alone and serve at once, and the rest would join it.
+        // If one name stood for several members, the first responder would bootstrap a cluster alone and serve at once,
+        // and the rest would join it.
         guard Set(found.map(\.1.name)).count <= 1 else {
             throw .refused(
                 "\(word) resolves to several members: list each initial member separately")
@@ -85,7 +86,7 @@ struct PeerCommandClient {
         return found.first
     }
 
-    /// The default scheme and port of peer URLs; the scheme is https if peer certificates are configured.
+    /// The default scheme and port of peer URLs; https if peer certificates or a secure peer URL are configured.
     private var urlTemplate: EndpointURL {
         let own = configuration.initialAdvertisePeerURLs.first
         let isSecure = configuration.peerTLS.isComplete || own?.scheme.isSecure == true

@@ -17,7 +17,7 @@ struct ServiceCheck {
     private let files: [String]
     private let configuration: Configuration
 
-    /// The files that martlet.service creates, or takes ownership of, before it starts the member.
+    /// The files and directories that martlet.service gives to its user before it starts the member.
     private static let preparedFiles = ["member.key", "member.pem", "ca.pem"]
     private static let preparedDirectories = ["default", "member", "backups"].map {
         "/var/lib/martlet/\($0)"

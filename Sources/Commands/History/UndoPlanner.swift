@@ -59,7 +59,8 @@ final class UndoPlanner {
         if protection == nil, !options.isForced {
             protection = UndoProtection(step, past: earlier, present: present)
         }
-        // A missing key would have expired anyway, but skipping an existing key leaves a wrong value, so report it.
+        // If the lease has ended, a missing key would have expired anyway. But an existing key that is skipped keeps a
+        // wrong value, so it counts as protected.
         if protection == nil, hasLostLease, now != nil, !options.detachesLeases {
             protection = .leaseEnded
         }
@@ -76,7 +77,7 @@ final class UndoPlanner {
         try accept(step, difference.object)
     }
 
-    /// Records the owners of an unchanged object, which an earlier undo may have recreated without its owner.
+    /// Records the owners of an unchanged object, since an earlier undo may have recreated it but not its owner.
     func addUnchanged(_ value: Bytes) throws(CommandError) {
         guard !options.isForced, !options.isDeletedOnly, let object = KubernetesObject(value) else {
             return

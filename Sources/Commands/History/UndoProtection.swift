@@ -1,6 +1,7 @@
 // UndoProtection.swift: the keys that an undo leaves alone unless it is forced.
 // Belongs here: the rules for one key. Never here: rules that involve several keys (OwnerProtection.swift).
-// A write to the store bypasses Kubernetes' finalizers, and a lock's holder does not notice that its key is gone.
+// Keys need protection because a write to the store bypasses Kubernetes' finalizers, and because a lock's holder does
+// not notice that its key is gone.
 
 internal import Etcd
 

@@ -88,7 +88,7 @@ struct UndoHeader: FieldMessage {
     var sentRevision: Int64 = 0
     /// An upper bound on the revisions at which completed steps were written.
     var doneRevision: Int64 = 0
-    /// The number of completed steps that were not applied.
+    /// The number of completed steps that could not be written, and were reported as left alone.
     var skippedCount: Int64 = 0
     /// False in the plans of earlier releases, whose steps lack the previous values and outcomes, and were not
     /// checked against `UndoProtection`.

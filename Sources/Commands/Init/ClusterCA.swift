@@ -77,7 +77,7 @@ struct ClusterCA {
     }
 }
 
-/// Runs `body`, and converts a `TransportError` to an `CommandError`.
+/// Runs `body`, and converts a `TransportError` to a `CommandError`.
 func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError)
     -> Result
 {

@@ -165,7 +165,7 @@ struct ClusterFolder {
         try createFolder("\(path)/\(holder.name)", mode: 0o755, files)
     }
 
-    /// Issues a new certificate; an existing key is reused, so that a partial copy of the files still works.
+    /// Issues a new certificate; an existing key is reused, so the two match even if only one is copied to the host.
     func renew(_ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int)
         throws(CommandError)
     {

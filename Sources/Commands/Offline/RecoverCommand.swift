@@ -1,8 +1,8 @@
 // RecoverCommand.swift: turns a surviving member into a single-node cluster after permanent quorum loss.
 // Belongs here: the report, the confirmation, the order of steps. Never here: installing pages (Storage/Snapshot).
 // Source: Troubleshooting.md, "Quorum loss".
-// The new state is staged and installed as a snapshot from another member would be, so a
-// crash in between leaves the old state or the new one; the file `identity` is written last.
+// The new state is staged and installed like a snapshot from another member, so a crash during the recovery leaves
+// either the old state or the new one. The file `identity` is written last.
 
 internal import Etcd
 internal import Offline
@@ -68,7 +68,7 @@ enum RecoverCommand {
         Console.printLine(recovery.advice(try recovery.finish()))
     }
 
-    /// Fails if flags were given that had no effect because an interrupted recovery had already fixed their values.
+    /// Fails if any given flag had no effect because the interrupted recovery had already chosen its value.
     private static func checkNothingIgnored(_ flags: CommandFlags) throws(CommandError) {
         let fixedFlags = ["name", "initial-advertise-peer-urls", "bump-revision", "mark-compacted"]
         let ignored = fixedFlags.filter { flags.isGiven($0) }

@@ -21,7 +21,7 @@ struct ClusterUsage {
 
     static let prefixColumns = ["prefix", "keys", "bytes", "writes_per_second"]
     static let clientColumns = ["address", "user", "requests", "received", "sent", "milliseconds"]
-    /// Members that take longer are left out, so that one slow member does not delay the display.
+    /// Members that take longer are left out if another has responded, so that they do not delay the display.
     private static let timeoutNanoseconds: UInt64 = 3_000_000_000
 
     private let endpoints: EndpointFlags
@@ -127,7 +127,7 @@ struct ClusterUsage {
     private static func sum(_ rows: [[QueryValue]]) -> [[QueryValue]] {
         Dictionary(grouping: rows) { Array($0[..<2]) }.map { client, rows in
             func total(_ column: Int) -> Double { rows.reduce(0) { $0 + $1[column].number } }
-            // Rates are rounded to tenths, so a rarely active client has a rate of 0.
+            // Rates are rounded to tenths and may all be 0, so a minimum weight avoids dividing by zero.
             let weights = rows.map { max($0[2].number, 0.01) }
             let latency =
                 zip(rows, weights).reduce(0) { $0 + $1.0[5].number * $1.1 } / weights.reduce(0, +)

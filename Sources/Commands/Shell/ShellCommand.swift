@@ -63,7 +63,7 @@ enum ShellCommand {
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let session = try ShellSession(flags)
         var words = flags.files
-        // Drop the ignored DATABASE argument; a lone argument is one unless it looks like SQL or a command.
+        // Drop DATABASE, which is ignored. A lone argument counts as DATABASE unless it looks like SQL or a command.
         if words.count == 2
             || words.first?.contains(where: { $0 == "." || $0.isWhitespace }) == false
                 && (isDqlite || words != ["help"])
