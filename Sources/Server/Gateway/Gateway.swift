@@ -101,8 +101,8 @@ final class Gateway {
     func halfClosed(_ stream: HTTPStream) {
         guard let session = stream.context as? GatewaySession else { return }
         guard stream.isWebSocket else {
-            // Cancel only calls that could run forever; a body holds a finite number of keepalives. etcd cancels all
-            // calls here, even those that are about to complete.
+            // Cancel only calls that could run forever. A keepalive stream cannot, because it ends with the last
+            // request in the body. etcd cancels all calls here, even those that are about to complete.
             let method = session.call.method
             guard method.isLongLived, method != .leaseKeepAlive else {
                 // The client may be gone, so limit how long its request can hold up other clients.

@@ -31,7 +31,7 @@ final class DiscoveryEndpoints {
     private static let registrationBytesMax = 16 << 10
     /// One day; a cluster that has not bootstrapped by then needs a new token.
     private static let tokenTTLSeconds: Int64 = 86_400
-    /// A token with less time left refuses registrations, because a key written after its expiry would never expire.
+    /// A token with less time left refuses registrations: a key written after the token expired would never expire.
     private static let remainingSecondsMin: Int64 = 60
 
     init(router: RequestRouter, statistics: V2Statistics, observer: CallObserver, expiresKeys: Bool)

@@ -327,7 +327,7 @@ final class Endpoints {
 
     /// The response of a member that is starting or stopping and has no store: live, but not ready.
     ///
-    /// kubeadm's liveness probe is `/health?serializable=true`, in newer releases `/livez`.
+    /// kubeadm's liveness probe must pass: it is `/health?serializable=true`, or `/livez` in newer releases.
     static func response(withoutStore request: HTTPRequest) -> HTTPResponse {
         let reason = "the member is starting or stopping"
         switch request.path {

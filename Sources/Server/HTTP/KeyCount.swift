@@ -1,7 +1,7 @@
 // KeyCount.swift: counts the live keys for the metrics, on demand.
 // Belongs here: deciding when to recount. Never here: counting (Member/Range).
-// Counting a million keys takes 0.1 s, too long for every scrape. So keys are counted at most every 30 seconds, unless
-// the last count was fast, and in steps between which the event loop serves other calls.
+// Counting a million keys takes 0.1 s, too long for every scrape. So after a slow count, the next one waits at least 30
+// seconds. A count runs in steps, between which the event loop serves other calls.
 
 internal import Calls
 internal import Etcd

@@ -175,7 +175,7 @@ final class V2Exchange {
         respond(error.status, error.body, [clusterHeader, index])
     }
 
-    /// Refuses a request that failed before it reached the key tree.
+    /// Responds with API v2's internal error for a failure outside the key tree, such as a timeout.
     func refuse(_ status: RPCStatus) {
         refuse(V2Error(.raftInternal, status.message))
     }

@@ -1,4 +1,4 @@
-// V2Form.swift: the form fields of an API v2 request, from its query and, for writes, its body.
+// V2Form.swift: the form fields of an API v2 request, from its query and, except for DELETE, its body.
 // Belongs here: parsing. Never here: which fields exist (V2KeysRequest.swift).
 // Source: etcd 3.5's responses to the same forms. Names and values are bytes: clients need not send UTF-8.
 

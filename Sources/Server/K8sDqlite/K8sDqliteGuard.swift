@@ -31,7 +31,7 @@ struct K8sDqliteGuard {
 
     /// Creates the marker and the link if they are missing, and syncs the directory.
     ///
-    /// A failure is logged: the member's own data is not at risk.
+    /// A failure is only logged, because the member's own data is not at risk.
     func install(logger: Logger) {
         let problem: String?
         do throws(DiskError) {

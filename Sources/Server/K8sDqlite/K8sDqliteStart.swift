@@ -31,8 +31,8 @@ struct K8sDqliteStart {
     /// Prepares the directory, and returns the configuration to start with.
     func run() throws(NodeError) -> Configuration {
         let prepared = try prepare()
-        // Install at every start, for directories of earlier releases. Do it last, so that a refused start does not
-        // block k8s-dqlite.
+        // Install the guard at every start, because directories of earlier releases lack it. Do it last, so that a
+        // refused start does not block k8s-dqlite.
         startGuard.install(logger: logger)
         return prepared
     }

@@ -4,7 +4,7 @@
 enum LogLimits {
     /// Maximum bytes of one message or value; longer text is truncated and marked.
     ///
-    /// A line holds a message and a handful of values, so it stays below the 64 KiB of a pipe.
+    /// A typical line holds a message and a handful of values, and so stays below the 64 KiB of a pipe.
     static let textBytesMax = 8 << 10
     static let fieldsMax = 32
     /// Buffer size per output: about 4,000 lines of 250 bytes.

@@ -1,4 +1,4 @@
-// RateLimitedWarning.swift: limits a recurring warning to one log line a minute.
+// RateLimitedWarning.swift: limits a recurring warning to one log line per interval.
 // Belongs here: the rate limit. Never here: the text of any warning.
 
 internal import Logging

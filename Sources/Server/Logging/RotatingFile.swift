@@ -58,7 +58,7 @@ final class RotatingFile {
 
     /// Appends lines; returns false, with the reason in errno, if the write was incomplete.
     ///
-    /// A partial write to a regular file is truncated, so that on a full disk the next line does not follow a torn one.
+    /// A partial write to a regular file is undone, so that on a full disk the next line does not follow a torn one.
     func write(_ lines: [UInt8]) -> Bool {
         if size > 0, size + lines.count > nextRotation { rotate() }
         let count = Console.writeAll(lines, to: descriptor)

@@ -97,7 +97,7 @@ extension Configuration {
 
     /// The connection limit that all metrics and probe ports share.
     ///
-    /// The limit is separate, so that clients cannot use up all connections, fail the probes and cause a restart.
+    /// It is separate from the clients' limit, so that clients cannot crowd out the probes and cause a restart.
     var probeConnectionsMax: Int {
         listenMetricsURLs.isEmpty ? 0 : DescriptorLimit.connectionsMax / 8
     }
@@ -153,7 +153,7 @@ final class ClientPortOpener: @unchecked Sendable {
     private var thread: SystemThread?
     private var ports: ClientPorts?
 
-    /// Signals that the replica can serve requests.
+    /// Records a condition that affects when the ports open, and wakes the thread to check again.
     func record(_ reason: ClientGate.Condition) {
         monitor.lock()
         defer { monitor.unlock() }

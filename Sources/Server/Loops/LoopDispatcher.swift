@@ -94,8 +94,9 @@ final class LoopDispatcher: ReplicaOutput {
     var turnBegan: Tick?
     private let events: @Sendable (ReplicaEvent) -> Void
     let meter: ReplicaMeter
-    /// The minimum interval between sends in the middle of a turn; the replica requests them by worst-case work
-    /// estimates, which are far too high when the OS has cached the database file.
+    /// The minimum interval between sends in the middle of a turn.
+    ///
+    /// The replica assumes worst-case read times, so it asks to send far too often if the OS has cached the database.
     private static let immediateSendIntervalMilliseconds: UInt64 = 5
 
     init(

@@ -24,7 +24,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
     /// Queued steps of long-running work.
     private var steps = Deque<() -> Void>()
     private var isStepDue = false
-    /// Set while the transport delivers input; `endOfTurn` will then call `flush`, so no flush needs scheduling.
+    /// Whether a gRPC message has arrived in this turn, so that `endOfTurn` will flush without a scheduled task.
     var isInTurn = false
     /// Called for each request that the full inbox refused.
     var refused: ((ReplicaRequest) -> Void)?

@@ -231,7 +231,7 @@ extension TransportEvent {
         }
     }
 
-    /// The text of a refusal without the peer's port, which identifies repeats; nil for other events.
+    /// The key that identifies repeats of a refusal: its text without the peer's port; nil for other events.
     private var refusalKey: String? {
         switch self {
         case .handshakeFailed(let peer, _), .plainTextOnTLS(let peer), .tlsOnPlainText(let peer):

@@ -25,7 +25,7 @@ final class LoopTimer: Sendable {
     fileprivate static let never = Tick(milliseconds: .max)
     /// Deadlines beyond 139 years count as never, so that the conversion to nanoseconds cannot overflow.
     private static let millisecondsMax: UInt64 = 1 << 42
-    /// A busy loop postpones its deadline in every turn, so the system call is made at most this often.
+    /// The timer is postponed at most this often, because a busy loop would otherwise make a system call every turn.
     private static let postponeIntervalMilliseconds: UInt64 = 50
 
     /// Creates the timer; must not be called on `loop`, because it blocks.

@@ -2,7 +2,7 @@
 // Belongs here: listeners and their handlers. Never here: the responses (HTTP/Endpoints.swift), certificates and
 // limits, which are the same as for the client ports (ClientPorts.swift).
 // The ports open early because installing a snapshot or joining a cluster can take minutes, and a kubelet that gets no
-// response to /livez would restart the process each time. When the process replaces its node, the ports close for
+// response to /livez would restart the process each time. During a restart within the process, the ports close for
 // milliseconds, which is harmless because probes retry before they kill a process.
 
 internal import Logging

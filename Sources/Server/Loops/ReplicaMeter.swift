@@ -44,7 +44,7 @@ final class ReplicaMeter {
     func observe(at event: ReplicaEvent) {
         switch event {
         case .compacted: compacted()
-        // The next leader finishes an interrupted compaction.
+        // Stop timing an interrupted compaction, because the next leader finishes it.
         case .leaderChanged: compactionStartedAt = nil
         default: break
         }
