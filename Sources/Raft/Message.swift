@@ -46,8 +46,8 @@ public struct Message: Equatable, Sendable {
         case appendAccepted(match: LogIndex)
         /// The sender has no entry that matches `previous`.
         ///
-        /// `hint` is its last entry with no higher index or term than `previous`; the leader can skip all later
-        /// entries.
+        /// `hint` is the sender's last entry with no higher index or term than `previous`; the leader can skip all
+        /// later entries.
         case appendRejected(previous: LogIndex, hint: EntryID)
         /// A leader's heartbeat; `commit` never exceeds the index that the recipient has acknowledged.
         ///
@@ -55,17 +55,17 @@ public struct Message: Equatable, Sendable {
         case heartbeat(commit: LogIndex, round: ReadRound)
         /// Confirms that the sender followed this leader when it received the heartbeat of `round`.
         ///
-        /// With round zero, the message is an unsolicited keepalive.
+        /// With round zero, it confirms nothing: it is a keepalive, or tells a stale leader the current term.
         case heartbeatAnswer(round: ReadRound)
         /// A member asks the leader for a read index.
         ///
         /// `heard` acknowledges the newest read round that the sender has seen in this term.
         case readIndexRequest(context: ReadContext, heard: ReadRound = .zero)
-        /// The leader's response; `index` is nil if it could not confirm its leadership.
+        /// The leader's response; `index` is nil if it could not confirm its leadership or has too many pending reads.
         ///
         /// `round`, if not zero, is a pending read round for the recipient to acknowledge in its next request.
         case readIndexAnswer(context: ReadContext, index: LogIndex?, round: ReadRound = .zero)
-        /// The leader asks the receiver, which has its whole log, to campaign at once.
+        /// Asks the recipient to campaign at once; sent by a leader that transfers leadership or steps down.
         case timeoutNow
         /// The leader has compacted its log through the committed entry `last`; a recipient without it needs a
         /// snapshot.
@@ -76,8 +76,8 @@ public struct Message: Equatable, Sendable {
 extension Message {
     /// Whether this message makes an unsent earlier message to the same member redundant.
     ///
-    /// Dropping a message is always safe. A commit notice is kept ahead of an append above 16 KiB, which would delay
-    /// it.
+    /// Dropping a message is always safe. An append above 16 KiB does not supersede a commit notice, because the member
+    /// would learn of the commit only once the whole append had arrived.
     public func supersedes(_ earlier: Message) -> Bool {
         guard to == earlier.to, from == earlier.from, term == earlier.term else { return false }
         return switch (earlier.body, body) {

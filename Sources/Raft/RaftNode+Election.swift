@@ -111,8 +111,8 @@ extension RaftNode {
 
     /// Becomes a follower of `leader`, or of no leader if that is nil.
     ///
-    /// The election timer restarts only if a leader was or is known, so that a candidate that cannot win does not keep
-    /// other members from campaigning.
+    /// The election timer restarts only if a leader was or is known. Otherwise a candidate that cannot win would
+    /// restart it with each new term, and keep this member from campaigning.
     mutating func becomeFollower(_ leader: MemberID?, term newTerm: Term) {
         precondition(
             newTerm >= term, "term falls from \(term.rawValue) to \(newTerm.rawValue)")
@@ -150,7 +150,7 @@ extension RaftNode {
             message.term > term
             || (message.term == term && (hardState.vote == nil || hardState.vote == message.from))
         let granted = mayVote && last.isAtLeastAsUpToDate(as: log.last)
-        // A new vote would queue behind the last vote, which is not durable yet, and void it.
+        // Do not respond: a new vote would queue behind this member's last vote, which is not durable yet, and void it.
         if granted, !isVoteSaved { return }
         if granted, suspectsLeader { grantedPreVote = (message.from, message.term) }
         // A grant carries the proposed term; a rejection carries this member's term, so that the sender catches up. A
@@ -170,7 +170,9 @@ extension RaftNode {
         last == log.last ? other > id : last.isAtLeastAsUpToDate(as: log.last)
     }
 
-    /// Rejects a rival's pre-vote and resends this member's, which the rival may have got while it still had a leader.
+    /// Rejects a rival's pre-vote request and resends this member's own, which the rival may have ignored.
+    ///
+    /// A member grants no pre-vote while it has a live leader, and the rival may have noticed the failure later.
     private mutating func rejectAndResendPreVote(against message: Message) {
         reply(to: message, .preVoteAnswer(granted: false), afterSave: false)
         effects.sendNow.append(

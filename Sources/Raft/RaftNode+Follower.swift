@@ -149,7 +149,7 @@ extension RaftNode {
             return reply(
                 to: message, .appendRejected(previous: previous.index, hint: hint), afterSave: true)
         }
-        // Backpressure: drop the append, even an empty one, whose response would make the leader resume sending.
+        // Backpressure: drop even an empty append, because a response would make the leader resume sending.
         if unappliedBytes > configuration.limits.unappliedBytesMax { return }
         store(entries)
         let match = previous.index.advanced(by: entries.count)

@@ -71,7 +71,7 @@ extension RaftNode {
         if mayBegin, !mayWait { beginRound() }
     }
 
-    /// Falls back to heartbeats when followers' requests have not confirmed a quiet round in time.
+    /// Falls back to heartbeats when followers' requests have not confirmed a quiet round (see `ReadRound`) in time.
     mutating func confirmReadsByHeartbeat() {
         guard case .leader(let leader) = state, leader.reads.isQuiet else { return }
         beginRound()

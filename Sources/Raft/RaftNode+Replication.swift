@@ -88,7 +88,8 @@ extension RaftNode {
             let last = EntryID(term: compactedTerm, index: compacted)
             return offerSnapshot(endingWith: last, to: peer.member)
         }
-        // If only the term of the last compacted entry is needed, loading the one entry after it is enough.
+        // If `isCompacted`, only `compactedTerm` is missing; loading one entry is enough, as `load` also gets the ID of
+        // the entry before it.
         peer.mode = .load(isProbe: peer.mode != .replicate)
         effects.needEntries.append(
             EntriesRequest(

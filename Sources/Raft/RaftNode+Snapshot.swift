@@ -5,8 +5,9 @@
 extension RaftNode {
     /// Whether this member should install a snapshot that ends with the entry `last`.
     ///
-    /// False if that index is committed, or if the log contains the entry: later entries may be acknowledged and count
-    /// toward a quorum (§7: such entries are retained). The leader then continues without a snapshot.
+    /// False if that index is committed here, or if the log contains `last`; the leader then continues without a
+    /// snapshot. Installing it would drop later entries, which may already count toward a quorum (§7: such entries are
+    /// retained).
     public func needsSnapshot(endingWith last: EntryID) -> Bool {
         last.index > hardState.commit && log.term(at: last.index) != last.term
     }

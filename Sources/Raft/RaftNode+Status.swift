@@ -23,7 +23,7 @@ extension RaftNode {
         }
     }
 
-    /// Whether any message that `member` sent in `term` proves that this member was still leader at that time.
+    /// Whether a message that `member` sent in `term` is enough to prove that this node still led when it was sent.
     ///
     /// The sender had not seen a later term. If the sender and this leader form a quorum, no other leader can have been
     /// elected by then, so a round of heartbeats would prove nothing more.
@@ -54,8 +54,8 @@ extension RaftNode {
 
     /// Whether the completion of a pending save could have an immediate effect.
     ///
-    /// If not, the caller may delay `.saved` until the next input, unless it holds messages that wait for the save. A
-    /// leader's own save commits nothing until enough followers have the entries.
+    /// False on a leader until enough followers have the entries, because its own save cannot commit them before that.
+    /// The caller may then delay `.saved` until the next input, unless it holds messages that wait for the save.
     public var awaitsSave: Bool {
         guard case .leader = state else { return true }
         return quorumIndex(withOwn: log.last.index) > hardState.commit
@@ -90,7 +90,7 @@ extension RaftNode {
         return leader.peers[position].view
     }
 
-    /// Whether a member's response to this leader is overdue by at most one heartbeat interval.
+    /// Whether this leader has heard from a member on schedule, with a tolerance of one heartbeat interval.
     public func isResponsive(_ member: MemberID) -> Bool {
         guard case .leader(let leader) = state, let position = leader.position(of: member) else {
             return false

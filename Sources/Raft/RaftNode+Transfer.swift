@@ -35,7 +35,8 @@ extension RaftNode {
 
     /// Asks the target to campaign once it has the whole log.
     ///
-    /// Repeated with each heartbeat in case the message is lost. Proposals are rejected, so the target can catch up.
+    /// The target can catch up because proposals are rejected during a transfer. The request is repeated with each
+    /// heartbeat, in case it is lost.
     mutating func completeTransfer() {
         guard case .leader(let leader) = state, let target = leader.transfer?.target,
             let position = leader.position(of: target),

@@ -70,7 +70,7 @@ struct ReadQueue: Sendable {
     /// Whether reads wait for the newest round, and no heartbeats were sent for it.
     private(set) var isQuiet = false
 
-    /// Reads that arrived after the latest round began.
+    /// Reads that are not yet assigned to a round.
     private var waiting: [Request] = []
 
     /// Reads that are assigned to a round, sorted by round.

@@ -80,7 +80,7 @@ struct LeaderState: Sendable {
         }
     }
 
-    /// Drops peers whose removal is committed and, unless `evenIfUnnotified`, has been sent to them.
+    /// Drops peers whose removal is committed; without `evenIfUnnotified`, only those that were sent that commit.
     mutating func dropRemovedPeers(by commit: LogIndex, evenIfUnnotified: Bool) {
         peers.removeAll { peer in
             guard let removalIndex = peer.removalIndex, removalIndex <= commit else { return false }

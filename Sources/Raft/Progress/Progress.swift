@@ -2,7 +2,7 @@
 // Belongs here: that state and its transitions. Never here: messages (RaftNode+Replication.swift).
 // Source: Raft paper figure 2 (nextIndex, matchIndex); states as in thesis §10.2.1 and §5.1.
 //
-//   probe ──more accepted──▶ replicate      any ──disconnected, rejected──▶ probe
+//   probe ──more accepted──▶ replicate ──rejected──▶ probe      any ──disconnected──▶ probe
 //   probe, replicate ──entries not in memory──▶ load ──loaded──▶ as before
 //   probe, replicate ──entries compacted──▶ snapshot ──accepted──▶ replicate
 
@@ -31,7 +31,7 @@ struct Progress: Sendable {
     /// The next entry to send; always after `match`.
     private(set) var next: LogIndex
 
-    /// The `previous` entry for a stall probe: the last entry sent or, in probe mode, the one before the probe.
+    /// The result of `takeStallProbe`: the last entry sent or, in probe mode, the one before the probe's entries.
     private(set) var lastSent = EntryID.zero
 
     /// The commit index last sent.

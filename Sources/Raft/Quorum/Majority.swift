@@ -1,6 +1,6 @@
 // Majority.swift: majority decisions of a fixed set of voters.
 // Belongs here: counting. Never here: who the voters are (Membership/), acting on a result (RaftNode.swift).
-// Source: Raft paper §5.2, §5.3. Invariant: a result is backed by more than half of the voters.
+// Source: Raft paper §5.2, §5.3. Invariant: winning a vote or reaching a value takes more than half of the voters.
 
 /// A fixed set of voters that decides by majority.
 package struct Majority: Equatable, Sendable {

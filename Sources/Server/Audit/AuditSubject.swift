@@ -10,7 +10,7 @@ enum AuditSubject {
         var operations = 0
         var bytes = 0
 
-        /// Whether to omit further operations; the last one adds at most two keys, so a line stays below 32 KiB.
+        /// Whether to omit further operations; one adds at most two keys, so the logged ones stay below 32 KiB.
         var isFull: Bool { operations >= 32 || bytes >= 16 << 10 }
     }
 

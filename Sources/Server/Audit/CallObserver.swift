@@ -37,7 +37,7 @@ final class CallObserver {
         self.userName = userName
     }
 
-    /// Handles a request message; for unary methods, keeps the message until the call finishes.
+    /// Logs a request that creates a watch; for other methods, keeps the message to log when the call finishes.
     func received(_ call: any ClientCall, _ method: Method, _ message: [UInt8]) {
         if settings.audit != nil {
             // Resolve the user now, because the call itself may invalidate its token.
@@ -45,7 +45,7 @@ final class CallObserver {
             if method.respondsWithWriteRevision { call.work = .auditedWrite(responseNote) }
         }
         guard method == .watch else {
-            // Stream messages are not charged to a memory account, so skip keepalives inflated by unknown fields.
+            // Keepalives are not charged to a memory account, so do not keep one that unknown fields have inflated.
             if method.kind != .bidi || settings.audit != nil && message.count <= 256 {
                 call.lastMessage = message
             }
