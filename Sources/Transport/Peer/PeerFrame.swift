@@ -102,7 +102,7 @@ enum PeerFrameEncoder {
         PeerWire.frameHeaderBytes + 1 + frame.payload.count
     }
 
-    /// Encodes a frame; this is the only copy of its payload on the sending side.
+    /// Encodes a frame, copying its payload once, straight into `buffer`.
     static func write(_ frame: PeerOutgoing, to buffer: inout ByteBuffer) {
         let kind = frame.kind
         let first = withUnsafeBytes(of: kind) { PeerWire.checksum($0) }

@@ -12,13 +12,13 @@ public import NIOCore
 public protocol PeerHandler: AnyObject, Sendable {
     /// The origin and extent of this member's data, which is sent in its hello.
     var peerHistory: PeerHistory { get }
-    /// Called for a hello with a valid certificate, before its cluster and member IDs are checked.
+    /// Called for a hello with a valid certificate before its IDs are checked, except on the bootstrap channel.
     ///
     /// - Parameter certificate: the dialer's certificate; nil if certificates do not identify members.
     func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?)
     /// Returns the refusal message for a dialer that was removed from the cluster; nil if it was not removed.
     ///
-    /// Called even if the hello addresses another member, since all members that the dialer knew may be replaced.
+    /// Called even if the hello addresses another member, since every member the dialer knew may have been replaced.
     func peerRemoval(of hello: PeerHello) -> String?
     /// Decides whether to admit a dialer; the hello's cluster ID and destination are already checked.
     ///

@@ -33,7 +33,7 @@ public struct PeerLimits: Sendable {
     public var relayedClientsMax = 32
     /// The maximum inbound connections per listener, over all channels.
     public var acceptedMax = 256
-    /// The initial delay between a link's failed attempts, which doubles after each attempt.
+    /// The delay before a link's second retry, which doubles for each later one; the first retry is immediate.
     public var backoffMinNanoseconds: Int64 = 20_000_000
     /// The longest wait between attempts.
     public var backoffMaxNanoseconds: Int64 = 1_000_000_000
@@ -47,7 +47,7 @@ public struct PeerLimits: Sendable {
     public var stableNanoseconds: Int64 = 1_000_000_000
     /// The interval in which failed handshakes of one remote address are counted.
     public var failureReportNanoseconds: Int64 = 30_000_000_000
-    /// Failed handshakes reported per address and interval; the rest are counted in the next report.
+    /// Failed handshakes reported per address, reason and interval; the rest are counted in the next report.
     public var failureReportsMax = 3
     /// The minimum interval between reports of the same dial failure on one link.
     public var linkReportNanoseconds: Int64 = 30_000_000_000

@@ -89,7 +89,7 @@ public final class PeerLink: Sendable {
     /// Whether the connection is open; read this only on the link's loop.
     public var isConnected: Bool { connection?.isOpen ?? false }
 
-    /// Why the last attempt to connect failed; nil if it did not (only on the link's loop).
+    /// Why the last attempt to connect failed, or nil if it did not; read this only on the link's loop.
     package var failure: PeerError? { state.value.failure }
 
     /// The current connection; read this only on the link's loop.
@@ -113,8 +113,8 @@ public final class PeerLink: Sendable {
 
     /// Retries a failed attempt immediately because the member is known to be up; callable from any thread.
     ///
-    /// The backoff is not reset. The delay after an established connection closes is never skipped, since two members
-    /// that close each other's connections would otherwise redial in a tight loop.
+    /// This does not reset the backoff, or skip the delay after an established connection closes: two members that
+    /// close each other's connections would otherwise redial in a tight loop.
     public func dialNow() {
         onLoop {
             guard self.state.value.failure != nil, let retry = self.state.value.retry else {

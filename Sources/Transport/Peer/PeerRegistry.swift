@@ -14,7 +14,7 @@ final class PeerRegistry: Sendable {
         var connections: [PeerConnection] = []
     }
 
-    /// Rate-limits reports of failed handshakes, by remote host.
+    /// Rate-limits reports of failed handshakes, by remote host and reason.
     let failures: PeerFailureThrottle
     /// Rate-limits reports of refused members, which keep retrying.
     let refusals: PeerFailureThrottle

@@ -248,7 +248,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     /// An SO_LINGER value (enabled, zero timeout) that makes closing the socket send a TCP reset.
     private static let noLinger = SIMD2<CInt>(1, 0)
 
-    /// Writes queued frames and aborts with a TCP reset, which reaches the peer even if its own packets are lost.
+    /// Writes queued frames and aborts with a TCP reset, which is sent even if nothing arrives from the peer.
     ///
     /// An orderly FIN would queue behind unacknowledged data, and might never be sent.
     func reset(reason: String) {

@@ -1,8 +1,8 @@
 // PeerTLS.swift: the TLS configuration of peer connections, and the checks of peer certificates.
 // Belongs here: the configuration, and the contexts made from it. Never here: TLS I/O (TLSHandler.swift), loading files
 // (TLSContext.swift). Source: etcd's --peer-* security flags, with two differences: the host names in a dialer's
-// certificate are not resolved (only its IP addresses are compared with the source address), and the minimum version
-// defaults to TLS 1.3.
+// certificate are not resolved (the source address is checked only if the certificate has IP addresses and no host
+// names), and the minimum version defaults to TLS 1.3.
 
 import COpenSSL
 import NIOCore
@@ -31,7 +31,9 @@ public struct PeerTLSConfiguration: Sendable {
     public var allowedHostnames: [String]
     /// Whether to skip comparing a dialer's source address with the IP addresses in its certificate.
     public var skipClientSANVerification: Bool
-    /// Whether all members share one certificate, which is not checked against host names and also admits clients.
+    /// Whether all members share one certificate.
+    ///
+    /// A dialer then does not check it against the peer's host name, and clients may present it on the peer port.
     public var isShared: Bool
     /// The minimum TLS version.
     public var minimumVersion: TLSVersion
@@ -70,8 +72,8 @@ public struct PeerTLSConfiguration: Sendable {
 
     /// Whether a dialer's certificate can be expected to match the host of its peer URL, and so identify the member.
     ///
-    /// This holds if members dial with their server certificate, which other members verify against that URL. It does
-    /// not hold with a separate client certificate or without verification, and an allowlist of names overrides it.
+    /// This holds if members dial with their server certificate, which other members verify against that URL. It is
+    /// false with a separate client certificate, with any verification turned off, or with an allowlist of names.
     fileprivate var namesMembers: Bool {
         requireClientCertificate && verifiesServers
             && clientCertificateFile ?? certificateFile == certificateFile

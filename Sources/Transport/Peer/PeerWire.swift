@@ -21,8 +21,8 @@
 //     20      8      member id of the acceptor; 0 for any
 //     28      1      channel: 1 log, 2 forward, 3 snapshot, 4 bootstrap
 //     29      2 + n  name of the dialer
-//             2 + n  peer URL of the dialer, for log messages
-//             24     incarnation, term and index of its last log entry
+//             2 + n  peer URL of the dialer
+//             24     the dialer's incarnation, then the term and index of its last log entry
 //             1      flags: 1 no member has reached it, 2 its URL is unconfirmed     } left out if
 //             8      the migration that its data comes from                          } both are 0
 //

@@ -36,8 +36,8 @@ struct CertificateRules: Sendable {
 
     /// The names to pass to OpenSSL so that it matches `host` as Go does; the first is the host itself.
     ///
-    /// A trailing dot is removed. OpenSSL does not treat a name with one dot, such as `*.etcd`, as a wildcard, so that
-    /// name is added to be matched literally.
+    /// A trailing dot is removed. For a host with two labels, such as `a.etcd`, the name `*.etcd` is added to be
+    /// matched literally, because OpenSSL does not treat a pattern with only one dot as a wildcard.
     static func names(of host: String) -> [String] {
         let name = host.hasSuffix(".") && host != "." ? String(host.dropLast()) : host
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)

@@ -118,9 +118,10 @@ enum ChainRules {
 
     /// Rebuilds the chain by signatures if OpenSSL's chain reaches no trusted CA; returns whether that succeeded.
     ///
-    /// OpenSSL treats a certificate as self-signed if it has its issuer's subject and no authority key identifier, and
-    /// it tries only one of several issuers that were sent. This function only chooses the links; OpenSSL still checks
-    /// the chain as usual: signatures, dates, CA flags, purposes, key sizes, names, revocation.
+    /// OpenSSL can miss a valid chain in two ways: it takes a certificate for self-signed if its subject equals its
+    /// issuer's and it has no authority key identifier, and it tries only one of several issuers that were sent. This
+    /// function only chooses the links; OpenSSL still checks the chain as usual: signatures, dates, CA flags, purposes,
+    /// key sizes, names, revocation.
     private static func rebuildChain(_ context: OpaquePointer?, _ trust: Int32) -> Bool {
         let deadEnds = [
             X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
@@ -167,10 +168,10 @@ enum ChainRules {
         return nil
     }
 
-    /// Overrides an invalid-purpose error if the extended key usage has `usage` or "any"; returns whether it did.
+    /// Overrides an invalid-purpose error if the extended key usage is absent or has `usage` or "any".
     ///
-    /// Unlike Go, OpenSSL rejects anyExtendedKeyUsage and also requires matching key usage bits, which widely copied
-    /// templates omit. OpenSSL checks the CA flag separately, so that check is unaffected.
+    /// Returns whether it did. Unlike Go, OpenSSL rejects anyExtendedKeyUsage and also requires matching key usage
+    /// bits, which widely copied templates omit. OpenSSL checks the CA flag separately, so that check is unaffected.
     private static func acceptByExtendedKeyUsage(_ context: OpaquePointer?, _ usage: Int32) -> Bool
     {
         guard X509_STORE_CTX_get_error(context) == X509_V_ERR_INVALID_PURPOSE,

@@ -1,7 +1,7 @@
 // TLSContextSource.swift: provides the TLS context for new connections, and rebuilds it when its files change.
 // Belongs here: detecting changed files. Never here: their contents (TLSContext.swift).
-// etcd reloads its certificates for each handshake, so operators replace them under a running server. CAs and
-// revocation lists, which etcd reads only once, are reloaded here too.
+// etcd rereads its certificates and revocation lists for each handshake, so operators replace them under a running
+// server. CAs, which etcd reads only once, are reloaded here too.
 
 import Synchronization
 
@@ -12,7 +12,7 @@ final class TLSContextSource: Sendable {
         var checkedNanoseconds: Int64
         /// Why the current files failed to load, in whole or in part; nil if they loaded.
         var failure: String?
-        /// When certificate problems were last reported; nil before the first check, as the server reports at startup.
+        /// When certificate problems were last reported; the first check sets it, since the server reported at startup.
         var reportedNanoseconds: Int64?
     }
 
@@ -79,7 +79,7 @@ final class TLSContextSource: Sendable {
         } catch {
             failure = error.description
         }
-        // Discard an equivalent context: each connection retains its context, so one per second would accumulate.
+        // If a retry changed nothing, keep the old context: connections retain theirs, so new ones would accumulate.
         guard isChanged || failure != state.failure else { return false }
         state.failure = failure
         if failure == nil {
