@@ -43,7 +43,7 @@ package struct NewCluster: Equatable {
         let meta = MetaTable(connection: connection)
         if let parent = try StoreTimeline(storedOn: connection) {
             let revision = try KeyReader(connection: connection).currentRevision()
-            // The parent's own restore or rollback is overwritten below, but still makes earlier times uncertain.
+            // If the old cluster was itself restored or rolled back, keep that fact: lookups by time warn about it.
             let wasRolledBack = try ArchiveRecord(storedOn: connection).rollbackSecond > 0
             if let earlier = wasRolledBack ? revision : try meta.value(.parentRevision) {
                 try meta.set(.earlierRestoredRevision, to: earlier)
@@ -54,7 +54,7 @@ package struct NewCluster: Equatable {
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.membership)
         try meta.remove(.incarnation)
-        // The desired replica count applied to the old cluster only.
+        // The desired replica count was set for the old cluster only.
         try meta.remove(.declaredMembers)
         try meta.remove(.declaredVersion)
         try meta.remove(.declaredPodsStart)

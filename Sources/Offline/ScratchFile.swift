@@ -1,6 +1,6 @@
 // ScratchFile.swift: a temporary file for one command.
 // Belongs here: creating and writing it, converting it for reading. Never here: formats.
-// The file is unlinked once it is open (later if SQLite needs its name), so a crash leaves nothing behind.
+// The file is unlinked as soon as it is open, so that a crash leaves nothing behind; `keepsName` defers the unlink.
 
 internal import Glibc
 internal import Member

@@ -1,7 +1,7 @@
 // StoreBuilder.swift: builds a data directory, which is unusable until it is complete.
 // Belongs here: write order and crash safety. Never here: the contents of the tables.
-// A marker file is made durable first and removed last. While it exists, the server refuses the directory, and the next
-// restore starts by emptying it.
+// `init(path:)` makes a marker file durable first, and `finish` removes it last. While the marker exists, the server
+// refuses the directory, and the next restore starts by emptying the directory.
 
 internal import Bolt
 package import Member
@@ -24,7 +24,7 @@ package final class StoreBuilder: TableTarget {
     static let term: UInt64 = 1
     /// In-memory page versions above this size trigger a checkpoint.
     private static let overlayBytesMax = 32 << 20
-    /// The page cache size; the OS caches the rest, so that an import of any size stays below 200 MB.
+    /// The page cache size, which is fixed so that it does not grow with the import; the OS caches the rest.
     private static let cacheBytes = 32 << 20
 
     /// Starts in a directory that is missing, empty, or left over from an interrupted attempt.
@@ -143,7 +143,7 @@ package final class StoreBuilder: TableTarget {
     ///
     /// - Parameters:
     ///   - seed: for the new log's salt.
-    ///   - termMin: the member's current term is at least this; unlike the log's start, it may differ between members.
+    ///   - termMin: a lower bound for this member's current term; it may differ between members.
     package func finish(
         _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
     ) throws(CommandError) {

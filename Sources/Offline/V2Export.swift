@@ -52,7 +52,7 @@ package enum V2Export {
         try write(tables.openConnection(), from: directory)
     }
 
-    /// A warning about v2 keys, which an export in etcd's snapshot format omits; nil if there are none.
+    /// A warning that an export in etcd's snapshot format omits the v2 keys; nil if there are no v2 keys.
     package static func note(onSkippedKeysIn connection: Connection) throws(StorageError) -> String?
     {
         let tables = KeyReader(connection: connection).tree

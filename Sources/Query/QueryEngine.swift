@@ -107,8 +107,8 @@ extension QueryEngine {
             ViewModule.add(to: connection.handle)
             Functions.add(to: connection.handle)
             applyLimits(connection.handle)
-            // Keys are bytes, so LIKE is case-sensitive, which also lets it use the key index. Name each virtual table
-            // now: SQLite declares it on first use, which the authorizer would reject as a write.
+            // Keys are bytes, so LIKE is case-sensitive, which also lets it use the key index.
+            // The last SELECT makes SQLite declare the virtual tables now; the authorizer would reject that as a write.
             try connection.execute(
                 """
                 PRAGMA temp_store = MEMORY; PRAGMA cache_size = -\(cacheKiB); PRAGMA case_sensitive_like = ON; \
@@ -178,7 +178,7 @@ extension QueryEngine {
             == SQLITE_OK
     }
 
-    /// Rejects bytecode that opens a stored table, because SQLite does not authorize every column of a join.
+    /// Rejects bytecode that opens a stored table, because the authorizer is not told of every column in a join.
     ///
     /// The views read the stored tables through separate statements.
     private func checkProgram(on connection: OpaquePointer) throws(QueryFailure) {

@@ -1,4 +1,4 @@
-// ReadableText.swift: any bytes as text that stays text, on a terminal and in a file.
+// ReadableText.swift: escapes arbitrary bytes into text that is safe on a terminal and in a file.
 // Belongs here: which bytes are written as \xNN. Never here: quotes of JSON and CSV (Commands/Shell).
 
 package enum ReadableText {
@@ -8,8 +8,7 @@ package enum ReadableText {
             decoding: Array(text.utf8).withUnsafeBytes { of($0, keepsLines: false) }, as: UTF8.self)
     }
 
-    /// The bytes, with \xNN for what is no UTF-8, and for what would not stand there as a character but steer a
-    /// terminal or turn the text behind it round.
+    /// The bytes, with \xNN in place of invalid UTF-8, control characters and bidirectional formatting characters.
     ///
     /// - Parameter keepsLines: true to leave line breaks and tabs unescaped.
     package static func of(_ bytes: UnsafeRawBufferPointer, keepsLines: Bool) -> [UInt8] {

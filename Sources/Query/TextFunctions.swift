@@ -90,7 +90,7 @@ extension Functions {
         setResult(UnsafeRawBufferPointer(rebasing: text), to: context)
     }
 
-    /// Returns false if an argument is NULL, which makes the result NULL, or the second is too long, which is an error.
+    /// Returns false for a NULL argument (the result is then NULL) and for an overlong second argument (an error).
     private static func validateArguments(_ context: OpaquePointer?, _ values: Values, _ count: Int)
         -> Bool
     {

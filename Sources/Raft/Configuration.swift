@@ -10,7 +10,7 @@ public struct Configuration: Sendable {
     /// Seeds all random choices of the node; must differ between members, and ideally between restarts.
     public var seed: UInt64
 
-    /// The shortest time without a leader before a member campaigns, in ticks.
+    /// The ticks without a leader before a member campaigns, not counting jitter; `suspicionTicks` can shorten this.
     public var electionTimeoutTicks = 10
 
     /// The number of possible randomized timeouts, counting up from `electionTimeoutTicks`.
@@ -22,7 +22,7 @@ public struct Configuration: Sendable {
     /// Whether a member checks that it could win an election before it increments its term (pre-vote).
     public var preVote = true
 
-    /// Whether a leader steps down without a quorum, and members with a live leader ignore vote requests.
+    /// Whether a leader that hears from no quorum steps down, and members with a live leader ignore vote requests.
     public var checkQuorum = true
 
     /// The ticks without a message after which a follower suspects its leader, or a leader its quorum.

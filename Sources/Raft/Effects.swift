@@ -112,7 +112,7 @@ public enum ProposalRejection: Equatable, Sendable {
 public enum TransferOutcome: Equatable, Sendable {
     /// The transfer was not started.
     case refused(TransferRefusal)
-    /// The target did not become leader in time; proposals are accepted again.
+    /// The target disconnected, or did not become leader in time; proposals are accepted again.
     case aborted(to: MemberID)
 }
 

@@ -26,7 +26,7 @@ public enum Input: Equatable, Sendable {
     case readIndex(ReadContext, mayWait: Bool = false)
     /// Send heartbeats now for the reads that were requested with `mayWait`.
     case hurryReads
-    /// The leader of this term announced a read round outside of Raft messages.
+    /// The leader of this term announced its `RaftNode.quietRound` outside of Raft messages.
     case heard(ReadRound, in: Term)
     /// The state machine has applied all entries through this index.
     case applied(through: LogIndex)

@@ -3,9 +3,9 @@
 
 /// The bounds of what a node holds and sends, in bytes unless the name says otherwise.
 ///
-/// A node holds at most about `retainedBytesMax + unappliedBytesMax + uncommittedBytesMax` of
-/// entries, each bound exceeded by one proposal at most, and per member `inflightAppendsMax` small
-/// records. With the defaults that is 144 MiB, reached only if disk and state machine both stall.
+/// A node holds at most about `retainedBytesMax + unappliedBytesMax + uncommittedBytesMax` of entries; each bound may
+/// be exceeded by one proposal. With the defaults that is 144 MiB, reached only if both committing and applying stall.
+/// A leader also holds up to `inflightAppendsMax` small records per member.
 public struct Limits: Equatable, Sendable {
     /// The entry bytes in one append message; one entry is always sent, however large.
     ///
@@ -26,7 +26,7 @@ public struct Limits: Equatable, Sendable {
 
     /// Bytes of applied entries kept in memory for slightly lagging members: one full in-flight window.
     ///
-    /// A sole voter keeps none. Older entries are read from disk.
+    /// A sole voter without learners keeps none. Older entries are read from disk.
     public var retainedBytesMax = 16 << 20
 
     /// The number of reads (40 bytes each) that may wait for a heartbeat round; further reads fail immediately.

@@ -1,7 +1,7 @@
 // WorkerProtocol.swift: the frames between a member and the worker that executes one of its queries.
 // Belongs here: frame kinds, their size limits, the interface to a worker. Never here: processes (Server/QueryWorker).
 //
-//   member: job      worker: (read, member responds with pages | part)* (done | refused | limitExceeded)
+//   member: job      worker: (read | part)* (done | refused | limitExceeded)      member, after each read: pages
 //
 // A frame is one byte for its kind, a 32-bit little-endian length, and the payload.
 

@@ -1,7 +1,7 @@
 // WorkerSession.swift: the member's side of the worker protocol: serves pages and collects response messages.
 // Belongs here: validating what a worker sends. Never here: SQL.
 // Invariant: a worker is untrusted. Every length and page number is checked before it is used, the member does not
-// parse response messages, and no frame can make it report a storage error.
+// parse response messages, and a worker cannot fake a storage error.
 
 /// A query that runs in a worker.
 final class WorkerSession: QueryExecution {

@@ -4,9 +4,9 @@
 
 /// Decides a node's timeouts from what the node observes.
 ///
-/// It decides only when elections start and when heartbeats are sent. No vote, commit or read depends on it, so a bad
-/// detector can make a cluster unavailable, but not inconsistent. Implement it as a value without clocks or global
-/// randomness, so that a node stays deterministic.
+/// A detector affects only the timing of elections, heartbeats and stepping down. No vote, commit or read relies on it
+/// for safety, so a bad detector can make a cluster unavailable, but not inconsistent. Implement it as a value without
+/// clocks or global randomness, so that a node stays deterministic.
 public protocol FailureDetector: Sendable {
     /// Updates the detector with an event.
     mutating func observe(_ event: DetectorEvent)
@@ -21,7 +21,7 @@ public enum DetectorEvent: Equatable, Sendable {
     case ticksPassed(Int)
     /// A follower got a heartbeat or entries from its leader, this long after the previous ones.
     case leaderHeard(afterTicks: Int)
-    /// A leader heard from a quorum `ticksAgo`, `afterTicks` after the previous contact; checked on each due tick.
+    /// A leader's latest contact with a quorum was `ticksAgo` ticks ago, and `afterTicks` after the previous contact.
     case quorumHeard(afterTicks: Int, ticksAgo: Int)
     /// A leader steps down after this long without ever having heard from a quorum.
     case quorumNeverHeard(ticks: Int)
@@ -54,7 +54,7 @@ public struct Timeouts: Equatable, Sendable {
     /// steps down. The value is ignored without `preVote` and `checkQuorum`.
     public var suspicion: Int?
 
-    /// The minimum time without a message from the leader before a member campaigns or votes for another.
+    /// The time without a message from the leader before a member campaigns or votes; `suspicion` can shorten it.
     ///
     /// With `checkQuorum`, a leader steps down if it hears from no quorum in a period of this length.
     public var election: Int
@@ -89,8 +89,8 @@ public struct Timeouts: Equatable, Sendable {
             jitter: bounded(jitter, from: 0), heartbeat: bounded(heartbeat))
     }
 
-    /// The number of heartbeats per response that a leader requests from each follower, unless it needs more.
+    /// The number of heartbeats per response that a leader requests from each follower, when nothing is pending.
     ///
-    /// That is three times per election timeout, or every second heartbeat if `suspicion` is set.
+    /// A follower then responds three times per election timeout, or to every second heartbeat if `suspicion` is set.
     var heartbeatsPerResponse: Int { suspicion == nil ? max(1, election / (3 * heartbeat)) : 2 }
 }

@@ -35,7 +35,7 @@ public struct FastFailoverDetector: FailureDetector {
     /// The configured timeouts plus a suspicion timeout; the election timeout is shorter while there is no leader.
     public func timeouts(while situation: Timeouts.Situation) -> Timeouts {
         var timeouts = fixed
-        // An idle leader sends only heartbeats, so on average it fails half an interval after its last message.
+        // Add half a heartbeat interval for an idle leader: on average it fails that long after its last message.
         timeouts.suspicion = threshold(adding: min(gaps.usual, fixed.heartbeat) / 2)
         if situation == .leaderless {
             timeouts.election = threshold(adding: 0)

@@ -2,7 +2,7 @@
 // Belongs here: the longest gap and when it expires. Never here: the failure detector (FastFailoverDetector.swift).
 // Why: with packet loss or busy CPUs, missed heartbeats are weaker evidence of a failure.
 
-/// Tracks the longest recent gap in messages from a leader or a quorum that ended without an election.
+/// Tracks the longest recent gap between messages from a leader or a quorum.
 struct HeartbeatGapHistory: Sendable {
     /// A gap is forgotten after one to two periods of this length.
     private let periodTicks: Int
@@ -27,7 +27,7 @@ struct HeartbeatGapHistory: Sendable {
     mutating func advance(ticks: Int) {
         age += ticks
         guard age >= periodTicks else { return }
-        // Rotating once is enough: a single call never spans a whole period.
+        // Rotate only once: if one call spans several periods, a gap is merely remembered longer.
         (previous, current, age) = (current, 0, 0)
     }
 }

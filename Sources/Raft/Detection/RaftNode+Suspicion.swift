@@ -1,6 +1,7 @@
 // RaftNode+Suspicion.swift: replaces an unresponsive or isolated leader before the election timeout.
 // Belongs here: probes, suspicion polls, stepping down. Never here: the timeouts (FailureDetector.swift), votes.
 // Source: Martlet's own extension of Raft; the rationale and measurements are in Documentation/operate/Failover.md.
+// In the diagram, "the time" and "the whole timeout" mean the suspicion timeout.
 //
 //   follower: hears ──half the time──▶ asks its leader ──all of it──▶ suspects, and asks all voters
 //                ▲                         │                              │
@@ -148,8 +149,8 @@ extension RaftNode {
 
     /// Steps down, and asks the most up-to-date voter to campaign in case it can still receive from this member.
     ///
-    /// TCP sends little new data while nothing is acknowledged, so the request may never leave. The caller therefore
-    /// also closes the connections to unresponsive members, which they do notice.
+    /// TCP sends little new data while nothing is acknowledged, so the request may never leave. The node's caller
+    /// therefore also closes its connections to the unresponsive members, and they can notice that.
     mutating func stepDown() {
         guard case .leader(let leader) = state else { return }
         let contact = lastQuorumContact
