@@ -52,7 +52,7 @@ public struct ConnectionLimits: Sendable {
 
 /// The limits shared by all connections of one event loop.
 ///
-/// Each is a multiple of the per-connection limit, so that one connection cannot exhaust it.
+/// Each is at least twice the default limit of one connection, so that one connection cannot exhaust it.
 package struct LoopLimits {
     /// The number of open calls above which new calls are refused with a retryable error.
     ///
@@ -75,7 +75,7 @@ enum Limits {
     /// The HTTP/2 receive window of a connection: one round trip's worth at 10 Gbit/s and 0.8 ms.
     static let connectionWindowBytes: Int32 = 1 << 20
     static let streamWindowBytes: UInt32 = 256 << 10
-    /// The minimum size of a flow-control window update.
+    /// A stream's received bytes are returned to its flow-control window once this many have accumulated.
     static let windowStepBytes = 64 << 10
     /// Bytes that one connection may write per turn before it yields to other connections.
     static let outputBytesPerTurn = 240 << 10
@@ -106,7 +106,7 @@ enum Limits {
     static let resetCountedNanoseconds: Int64 = 100_000_000
     /// Frames queued in an HTTP/2 session above which an unwritable connection is no longer read.
     static let queuedFramesMax = 1_024
-    /// The most memory reserved up front for a message whose body has not fully arrived.
+    /// An incomplete message reserves at most this much memory, or twice its received bytes if that is more.
     static let messageReserveBytesMax = 1 << 10
     /// Larger messages are sent uncompressed, since compressing this much blocks an event loop for about 10 ms.
     static let compressibleBytesMax = 1 << 20
@@ -121,10 +121,10 @@ enum Limits {
     static let goBandwidthPing = UInt64(bigEndian: 0x0204_1010_090E_0707)
     /// The maximum delay of the acknowledgment of a bandwidth estimation ping.
     static let pingHoldNanoseconds: Int64 = 500_000_000
-    /// A bandwidth ping's acknowledgment is delayed only until this many bytes are sent or queued after the ping.
+    /// More response bytes than this, queued or sent while a bandwidth ping is held, count as a bulk transfer.
     ///
-    /// Below this amount the client would not resize its windows: it grows them after receiving two thirds of a window,
-    /// which is initially 64 KiB.
+    /// The transfer then determines when the ping is acknowledged. Less data would not make the client resize its
+    /// windows: it grows them after receiving two thirds of a window, which is initially 64 KiB.
     static let pingHoldBytesMax = 32 << 10
     /// Unparsed HTTP/1.1 bytes above which the connection is closed.
     ///
@@ -161,6 +161,6 @@ enum Limits {
     static let disconnectGraceNanoseconds: Int64 = 10_000_000
     /// The minimum interval between checks of call deadlines.
     static let deadlineStepNanoseconds: UInt64 = 2_000_000
-    /// The longest supported deadline, 100 years; a later deadline never expires.
+    /// The longest supported timeout of a call, 100 years; longer ones are shortened to this.
     static let deadlineNanosecondsMax: UInt64 = 100 * 365 * 86_400 * 1_000_000_000
 }

@@ -1,6 +1,7 @@
 // ClientReadRate.swift: detects a client that reads its responses too slowly.
 // Belongs here: measuring the rate. Never here: what happens to a slow client (LoopContext.swift).
-// Only response bytes count, and a minimum rate applies, so trickling reads or eliciting acknowledgments does not help.
+// Only response bytes count, and a minimum rate applies, so a client cannot evade detection by reading a trickle or by
+// making the server send acknowledgments.
 // Bytes count as read when they leave the channel, which can buffer many seconds of data for a slow client.
 
 struct ClientReadRate {

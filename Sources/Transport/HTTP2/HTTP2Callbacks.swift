@@ -74,7 +74,7 @@ enum HTTP2Callbacks {
             })
     }
 
-    /// Calls `body` with the connection without retaining it, which is safe because it outlives its session.
+    /// Calls `body` with the connection unretained, which is safe because the connection outlives its session.
     @inline(__always)
     private static func with<Result>(
         _ owner: UnsafeMutableRawPointer?, _ body: (HTTP2Connection) -> Result

@@ -110,7 +110,7 @@ extension HTTP2Connection {
     /// The client's initial flow-control window for a stream.
     ///
     /// Go clients double their window if two thirds of it arrive between a ping and its ack at a new peak rate. During
-    /// a bulk transfer the ack is therefore held back until this much data has been sent.
+    /// a bulk transfer the ack is therefore held back until a whole window of data has been sent.
     var clientWindowBytes: Int {
         guard let session else { return 0 }
         return Int(

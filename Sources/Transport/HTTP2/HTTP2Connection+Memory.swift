@@ -19,7 +19,7 @@ extension HTTP2Connection {
     func chargeChannel() {
         guard let context else { return }
         let unwritten = context.channel.unwrittenBytes
-        // A buffer stays whole in memory until its last byte is written.
+        // A buffer stays whole in memory until its last byte is written, so add an estimate for its written part.
         channelBytes =
             unwritten == 0 ? 0 : unwritten + min(uncheckedBytes, Limits.outputBufferBytes) / 2
         uncheckedBytes = 0
@@ -45,7 +45,7 @@ extension HTTP2Connection {
         }
         var hasCanceled = false
         for call in calls where loop.memory.isUnderPressure {
-            // The server controls how fast paused input drains, so cap it: only a nearly stalled stream is slow.
+            // The server sets the pace of paused input, so count little of it: only a nearly stalled stream is slow.
             let input =
                 call.pausedInput.isEmpty
                 ? call.partialBytes : min(call.partialBytes, ClientMemory.smallBytesMax)
@@ -81,7 +81,7 @@ extension HTTP2Connection {
 
     private func dropResponses(of call: RPCCall) {
         end(call, .reset)
-        // Go clients map INTERNAL_ERROR to Internal and resume the watch, which they never do after ResourceExhausted.
+        // Go clients resume a watch after INTERNAL_ERROR, but not after ENHANCE_YOUR_CALM (ResourceExhausted).
         session?.reset(
             call.streamID, call.kind == .bidi ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM)
         loop.markDirty(self)

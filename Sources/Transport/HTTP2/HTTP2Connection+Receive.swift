@@ -191,7 +191,7 @@ extension HTTP2Connection {
         if call.isRemoteClosed { requestEnded(call) }
     }
 
-    /// Passes the call to the handler, unless too many responses are unread, or a drain rules out the call.
+    /// Passes the call to the handler; fails it if it is long-lived during a drain, or too many responses are unread.
     private func start(_ call: RPCCall) {
         guard !isDraining || !isLongLived(call) else { return finish(call, Self.stopped) }
         guard bufferedBytes <= limits.outputBytesMax else {

@@ -24,7 +24,7 @@ package final class LoopContext: @unchecked Sendable {
     @exclusivity(unchecked) var output: ByteBuffer
     let tlsBuffers = TLSBuffers()
     private(set) var connections: [HTTP2Connection] = []
-    /// The HTTP/1.1 and WebSocket connections that have unsent responses.
+    /// The HTTP/1.1 and WebSocket connections that have unsent responses or a large incomplete request.
     private(set) var accounts: [ObjectIdentifier: any ResponseHolder] = [:]
     /// Totals over all connections: open calls, bytes of unsent responses, and bytes of incomplete requests.
     var callCount = 0 {
@@ -106,7 +106,7 @@ package final class LoopContext: @unchecked Sendable {
         connection.slot = -1
     }
 
-    /// Tracks a connection with unsent responses; `WriteAccount.add` calls this for the first one.
+    /// Adds a connection to `accounts`.
     func register(_ account: WriteAccount) { accounts[ObjectIdentifier(account)] = account }
 
     func unregister(_ account: WriteAccount) {

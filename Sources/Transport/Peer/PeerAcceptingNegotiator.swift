@@ -162,7 +162,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         // Report only the first failure, since later ones are its consequences.
         guard !hasFailed else { return }
         hasFailed = true
-        // The key includes the reason, so that a port scanner does not suppress reports of a member on its host.
+        // The key includes the reason, so that a port scanner cannot suppress reports about a member on the same host.
         let key = "\(host) \(reason.filter { !$0.isNumber }.prefix(80))"
         guard let count = registry.failures.count(key, at: registry.now) else { return }
         settings.report(.handshakeFailed(address: address, reason: reason, count: count))

@@ -1,7 +1,7 @@
 // PeerClientRelay.swift: relays clients that connect to the peer port with a member's certificate.
 // Belongs here: recognizing clients by their first bytes, and relaying them to the client listener. Never here:
 // authentication (PeerTLS.swift), serving requests.
-// Peer connections share the replica's event loop, so it only copies the bytes, and other loops serve the requests.
+// Peer connections share the replica's event loop, so that loop only copies the bytes; other loops serve the requests.
 
 import NIOCore
 import NIOPosix

@@ -80,7 +80,7 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The URL is https and no certificate is configured.
     case noCertificate(url: String)
 
-    /// Whether the error will recur until an operator changes a certificate, a setting or the binary.
+    /// Whether a handshake failed, and will keep failing until an operator changes a certificate, setting or binary.
     ///
     /// Such errors are retried less often, because each attempt costs both sides a handshake.
     var isPersistent: Bool {
