@@ -7,7 +7,7 @@ package struct ChangesRequest: FieldMessage, Hashable {
     package var rangeEnd = Bytes()
     /// The Unix time to map to a revision; 0 for none.
     package var second: Int64 = 0
-    /// The packed revision at which the list of changes starts; 0 for no list.
+    /// The `PackedRevision` at which the list of changes starts; 0 for no list.
     package var position: Int64 = 0
     /// The last revision of the list.
     package var through: Int64 = 0
@@ -31,7 +31,7 @@ package struct ChangesRequest: FieldMessage, Hashable {
 package struct ChangesResponse: FieldMessage, Hashable {
     package var revision: Int64 = 0
     package var compacted: Int64 = 0
-    /// The bounds on the revision at the start of the requested second; 0 means before the first recorded time.
+    /// The bounds on the revision that was current when the requested second began; 0 means before any recorded time.
     package var earliest: Int64 = 0
     package var latest: Int64 = 0
     /// The changes by revision; the last revision may continue on the next page.
@@ -39,7 +39,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
     /// Where the next page starts; 0 after the last.
     package var position: Int64 = 0
     package var timeline: UInt64 = 0
-    /// The directory or bucket of the continuous backup; returned only to the root role.
+    /// The directory or bucket of the continuous backup; empty unless the caller may call Snapshot.
     package var archive = ""
     /// The Unix time of the requested revision; 0 if it is not recorded.
     package var second: Int64 = 0
@@ -83,9 +83,9 @@ package struct RevisionChanges: FieldMessage, Hashable {
     package var created: Int64 = 0
     package var changed: Int64 = 0
     package var deleted: Int64 = 0
-    /// The longest common prefix of the changed keys.
+    /// The longest common prefix of the changed keys; a long prefix is truncated (ChangeScan.swift).
     package var prefix = Bytes()
-    /// Whether `prefix` is only a common prefix, rather than the single changed key.
+    /// False if `prefix` is the whole of the only changed key.
     package var isPartial = false
 
     package static var empty: Self { Self() }

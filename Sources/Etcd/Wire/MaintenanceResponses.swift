@@ -6,7 +6,7 @@
 package struct StatusResponse: Hashable, Sendable {
     package var header: ResponseHeader
     package var version = ""
-    /// The size of the database file in bytes.
+    /// The size of the database in bytes, including free pages.
     package var dbSize: Int64 = 0
     /// The leader's member ID; 0 if no leader is known.
     package var leader: UInt64 = 0

@@ -2,7 +2,7 @@
 // Belongs here: their fields. Never here: client requests (ClusterRequests.swift), handling (Executor+Cluster.swift).
 // Source: Rules.md K9 for publishing; replacing has no counterpart in etcd.
 
-/// Announces a member's name and client URLs to the cluster each time the member starts (K9).
+/// Announces a started member's name and client URLs, if the member table has different ones (K9).
 package struct PublishMemberRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
     package var name = ""

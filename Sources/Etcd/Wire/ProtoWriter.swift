@@ -143,8 +143,8 @@ package struct ProtoWriter: Sendable {
 
     /// Begins an embedded message; everything written until `close` becomes its content.
     ///
-    /// `close` has to move the content if the length prefix differs in size from that of `expectedBytes`. Use
-    /// `DeferredLengths` for large, deeply nested responses.
+    /// This reserves a length prefix for `expectedBytes` of content. If the real length needs a prefix of another size,
+    /// `close` has to move the content, so use `DeferredLengths` for large, deeply nested responses.
     package mutating func openMessage(_ field: Int, expectedBytes: Int = 0) -> OpenMessage {
         let prefixBytes = WireSize.varint(UInt64(expectedBytes))
         append(exactly: WireSize.tag(field) + prefixBytes) { cursor in

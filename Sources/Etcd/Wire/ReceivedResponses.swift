@@ -1,5 +1,5 @@
 // ReceivedResponses.swift: the responses that members and commands decode when they act as clients.
-// Belongs here: as many fields as it looks at. Never here: writing them (the Responses files).
+// Belongs here: only the fields that are used. Never here: encoding them (the Responses files).
 // Source: etcd rpc.proto and kv.proto.
 
 /// Any response, of which only the header is decoded.

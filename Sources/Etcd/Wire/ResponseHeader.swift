@@ -9,7 +9,7 @@ package struct ResponseHeader: Hashable, Sendable {
     package var revision: Int64
     package var raftTerm: UInt64
 
-    /// Explicit because every response needs a header, and `with` costs other modules a call to generic code.
+    /// Lets other modules build the header of every response without `with`, which costs them a call to generic code.
     package init(clusterID: UInt64, memberID: UInt64, revision: Int64, raftTerm: UInt64) {
         self.clusterID = clusterID
         self.memberID = memberID
@@ -17,7 +17,7 @@ package struct ResponseHeader: Hashable, Sendable {
         self.raftTerm = raftTerm
     }
 
-    /// Also the header of a nested transaction's response, which is present but empty (rule G6).
+    /// The all-zero header, which is also what a nested transaction's response carries (rule G6).
     package static var empty: Self { Self(clusterID: 0, memberID: 0, revision: 0, raftTerm: 0) }
 
     /// The header of a response inside a transaction, which has only the revision (rule G6).

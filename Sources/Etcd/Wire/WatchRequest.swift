@@ -12,7 +12,7 @@ package enum WatchRequest: WireMessage, Hashable {
 
     package static var empty: Self { .none }
 
-    /// As in any protobuf oneof, a repeated case is merged and a different case replaces the previous one.
+    /// As in any protobuf oneof, a case that occurs again is merged, and a different case replaces the previous one.
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {

@@ -20,11 +20,11 @@ package enum WireError: Error, Equatable, Sendable {
     case badUTF8(field: UInt32)
     /// Messages are nested deeper than `WireLimits.messageDepthMax`.
     case tooDeep(offset: Int)
-    /// The message holds more than `WireLimits.repeatedMessagesMax` compares and operations.
+    /// The message has more than `WireLimits.repeatedMessagesMax` repeated messages, or its parts are too large.
     case tooManyItems
     /// A field reappeared after other fields; only the conversion to JSON rejects this.
     case outOfOrder(field: UInt32)
-    /// A member with a newer version forwarded a kind of request that this version does not know.
+    /// A frame or request is of a kind that the receiver does not know or expect, as from a newer member.
     case unknownKind(UInt64)
 }
 

@@ -2,17 +2,17 @@
 // Belongs here: limits of the encoding. Never here: limits of requests, such as max-txn-ops.
 // Source: Rules.md T6, G12.
 
-/// Bounds that keep hostile messages from costing more than a small multiple of their own size.
+/// Bounds on the memory and stack that decoding a hostile message can take.
 package enum WireLimits {
     /// The maximum nesting depth of transactions.
     ///
-    /// Each level counts against max-txn-ops, 128 by default (rule T6), so a deeper request is refused anyway.
+    /// Each level counts against max-txn-ops (rule T6), so at its default of 128 a deeper request is refused anyway.
     package static let nestedTxnsMax = 128
 
     /// The maximum nesting depth of messages: a TxnRequest and a RequestOp per transaction, plus the innermost request.
     package static let messageDepthMax = 2 * nestedTxnsMax + 2
 
-    /// The maximum total number of compares and operations in one message.
+    /// The maximum total number of repeated messages, such as compares and operations, in one message.
     ///
     /// An empty operation takes 2 bytes on the wire and about 100 decoded, so 2 MiB could decode to 100 MiB. This limit
     /// keeps the arrays below 16 MiB, and is far above any useful max-txn-ops.

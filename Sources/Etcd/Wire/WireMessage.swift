@@ -8,11 +8,11 @@ package protocol WireDecodable: Equatable, Sendable {
     /// This is not `init()`, because declaring that would suppress the memberwise initializer, which the type's own
     /// module and tests use. Other modules build messages by calling `with`.
     static var empty: Self { get }
-    /// Reads fields up to the end of the innermost open message; later values replace earlier ones.
+    /// Reads fields up to the end of the innermost open message, and merges them into this one.
     mutating func merge(from reader: inout ProtoReader) throws(WireError)
 }
 
-/// A request, which is decoded from the client and encoded again when it is forwarded to the leader.
+/// A message that can also be encoded, such as a client's request that is forwarded to the leader.
 package protocol WireMessage: WireDecodable {
     /// Appends the fields that differ from their default, in the order of their numbers.
     func encode(into writer: inout ProtoWriter)

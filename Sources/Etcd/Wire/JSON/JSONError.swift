@@ -19,7 +19,7 @@ package enum JSONError: Error, Equatable, Sendable {
     case oneofSetTwice(offset: Int, field: String)
     /// Extra data follows the message.
     case trailing(offset: Int)
-    /// The message holds more than `WireLimits.repeatedMessagesMax` messages.
+    /// The message's repeated fields have more than `WireLimits.repeatedMessagesMax` elements in total.
     case tooManyItems
 }
 

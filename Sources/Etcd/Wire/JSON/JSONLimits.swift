@@ -5,7 +5,7 @@
 package enum JSONLimits {
     /// The maximum nesting of objects and arrays, including skipped values.
     ///
-    /// The deepest valid request needs one object and one array per level of messages.
+    /// A valid request needs at most one object and one array per level of messages.
     package static let depthMax = 2 * WireLimits.messageDepthMax + 8
 
     /// The maximum length of a number literal; any 64-bit integer needs far less.

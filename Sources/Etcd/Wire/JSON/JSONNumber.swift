@@ -10,7 +10,7 @@ package struct JSONNumber {
     /// The power of ten that the digits are multiplied by.
     private let exponent: Int
 
-    /// Returns nil if `text` is not a valid JSON number.
+    /// Returns nil if `text` is not a valid JSON number, or is longer than `JSONLimits.numberBytesMax`.
     package init?(_ text: ArraySlice<UInt8>) {
         guard text.count <= JSONLimits.numberBytesMax else { return nil }
         var rest = text

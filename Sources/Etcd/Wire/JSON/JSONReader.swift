@@ -56,7 +56,7 @@ package struct JSONReader {
 
     package mutating func close() { depth -= 1 }
 
-    /// Returns whether another element follows, and consumes the comma before it or else the closing bracket.
+    /// Consumes the closing bracket and returns false, or else returns true and consumes the comma between elements.
     package mutating func hasNext(_ closing: Character, isFirst: Bool) throws(JSONError) -> Bool {
         if try take(closing) {
             close()
@@ -198,7 +198,7 @@ package struct JSONReader {
         return slice
     }
 
-    /// Skips one value of any kind, without recursion: each level of nesting costs one byte.
+    /// Skips one value of any kind, without recursion: each level of nesting costs one byte of memory.
     package mutating func skipValue() throws(JSONError) {
         var isObject: [Bool] = []
         repeat {
