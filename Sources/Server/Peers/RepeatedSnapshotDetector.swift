@@ -36,7 +36,7 @@ final class RepeatedSnapshotDetector: Sendable {
 
     /// Handles a snapshot request, and warns if the member received a complete snapshot recently.
     func requested(_ baseline: SnapshotBaseline, by member: UInt64, at now: Tick) {
-        // Neither a repair of corruption nor a snapshot that the member could not use shows that it is slow.
+        // A member is not slow just because it repairs corruption (`wanted`), or could not use the last snapshot.
         guard baseline.wanted.isEmpty else { return }
         let former: Sent? = last.withLock { last in
             let index = last.firstIndex { $0.member == member && $0.index <= baseline.newestIndex }

@@ -55,7 +55,7 @@ final class SnapshotExchange: @unchecked Sendable {
         self.completed = completed
     }
 
-    /// Starts fetching a snapshot; returns false if a fetch is running or was attempted recently.
+    /// Starts fetching a snapshot; returns false after `stop`, or if a fetch is running or has ended recently.
     func fetch(
         from member: UInt64, urls: [PeerURL], corruption: Corruption?, reaching index: UInt64 = 0,
         over network: PeerNetwork

@@ -109,7 +109,7 @@ final class SnapshotReceiver: @unchecked Sendable {
                     supersededBy: pages.checkpointState.index, disk: disk, directory: directory)
                 if isGone { return }
             } catch {
-                // The next start of the process deletes them.
+                // The next start deletes them if they are obsolete.
                 return
             }
         }
@@ -190,7 +190,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             ])
     }
 
-    /// Pauses checkpoints, so that the file cannot advance past the repairing snapshot; false if the transfer closed.
+    /// Pauses checkpoints, which could make the corrupt file newer than the snapshot; false if the transfer closed.
     private func holdCheckpoints() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }

@@ -110,10 +110,10 @@ final class SnapshotSender: @unchecked Sendable {
         return isStopping ? nil : request
     }
 
-    /// Sends one response, pinning the database state only meanwhile; returns false if the transfer was aborted.
+    /// Sends one response, and keeps no database state pinned afterward; returns false if the transfer was aborted.
     private func respond(_ request: SnapshotFetchRequest) throws(StorageError) -> Bool {
         let reply = try SnapshotResponder(to: request, from: pages)
-        // The format may have been raised since the member was admitted.
+        // The database's format may have been raised since the member connected, beyond what that member supports.
         guard reply.source?.state.header.format ?? .plain <= connection.format else { return false }
         log(reply)
         if case .state(let baseline) = request {
@@ -170,7 +170,7 @@ final class SnapshotSender: @unchecked Sendable {
                 counts.sentBytes.increment(by: UInt64(bytes.count))
                 return true
             }
-            // A receiver with a stalled disk reads nothing but stays connected, so recheck the pinned state's age.
+            // A stalled receiver stays connected without reading, so recheck how much memory the pinned state holds.
             guard waitUntilDrained(), !isTooOld(source) else { return false }
         }
     }

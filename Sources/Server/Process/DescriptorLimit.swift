@@ -28,8 +28,8 @@ enum DescriptorLimit {
 
     /// The limit on client connections for a given descriptor limit.
     ///
-    /// The reserve covers up to 64 unauthenticated peer connections, the members, the store, the log, backups and each
-    /// processor's event loops. It is capped at half of the descriptors.
+    /// At most half of the descriptors are reserved for other uses: up to 64 unauthenticated peer connections, the
+    /// members, the store, the log, backups and each processor's event loops.
     static func connectionsMax(descriptors: Int, processors: Int) -> Int {
         descriptors - min(128 + 8 * processors, descriptors / 2)
     }

@@ -137,7 +137,7 @@ private func reopen(_ sink: LogSink, _ audit: AuditLog?, _ logger: Logger) {
 
 /// Runs the watchdog until the node must stop.
 ///
-/// A restart is postponed until the certificate and key files are readable; the running node still has them loaded.
+/// A restart reloads the certificate and key files, so the old node keeps running until they can be loaded.
 private func awaitEnd(
     _ signals: StopSignals, _ watchdog: Watchdog, _ configuration: Configuration,
     _ logger: Logger
@@ -222,8 +222,8 @@ private final class StopSignals: @unchecked Sendable {
 
     /// Runs a startup step that can take minutes, such as installing a snapshot or polling unresponsive members.
     ///
-    /// - Parameter stop: called on another thread if a stop signal arrives meanwhile; must exit the process. Later
-    ///   signals are left to `wait`.
+    /// - Parameter stop: called on another thread if a stop signal arrives during the step; must exit the process.
+    ///   Signals after the step are left to `wait`.
     func stoppable<Result>(
         by stop: @escaping @Sendable () -> Void, _ work: () throws(NodeError) -> Result
     ) throws(NodeError) -> Result {
@@ -294,7 +294,7 @@ private final class StopSignals: @unchecked Sendable {
     /// Makes `wait` return `reason`; called from another thread.
     func end(_ reason: NodeExitReason) {
         monitor.lock()
-        // Keep an earlier reason: a member that was removed or has failed must not force a new cluster.
+        // `leaderless` never replaces another reason: a removed or failed member must not force a new cluster.
         if case .leaderless = reason, exitReason != nil { return monitor.unlock() }
         exitReason = reason
         monitor.unlock()

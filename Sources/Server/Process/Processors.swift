@@ -7,7 +7,7 @@ internal import NIOCore
 enum Processors {
     /// The processors allowed by taskset, CPUAffinity= and the CPU quota of a container or systemd unit; at least 1.
     static let count: Int = {
-        // NIO reads only the quota of the topmost visible cgroup, a container's; a systemd unit's cgroup is nested.
+        // NIO reads only the quota of the topmost visible cgroup, so it misses that of a systemd unit's nested cgroup.
         let groups = ProcessStatistics.text(of: "/proc/self/cgroup").split(separator: "\n")
         let own = groups.first { $0.hasPrefix("0::/") }?.dropFirst(3) ?? ""
         return count(

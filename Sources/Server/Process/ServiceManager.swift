@@ -11,7 +11,7 @@ enum ServiceManager {
         case stopping = "STOPPING=1"
         /// Must be sent every `keepaliveNanoseconds`, unless that is nil.
         case alive = "WATCHDOG=1"
-        /// Extends the watchdog timeout by ten minutes, because installing a large snapshot is slow.
+        /// Gives the process ten minutes until the watchdog fires, because installing a large snapshot is slow.
         case restarting = "EXTEND_TIMEOUT_USEC=600000000"
     }
 
@@ -24,7 +24,7 @@ enum ServiceManager {
         return limit * 500
     }
 
-    /// Reports readiness, and warns on failure, because the service manager would otherwise wait forever.
+    /// Reports readiness, and logs a failure to do so, which would leave the service manager waiting.
     static func notifyReady(_ logger: Logger) {
         guard let code = notify(.ready) else { return }
         logger.warning(

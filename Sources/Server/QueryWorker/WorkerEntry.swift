@@ -20,7 +20,7 @@ public func runQueryWorkerIfRequested() {
         _exit(WorkerExit.otherVersion.rawValue)
     }
     guard WorkerMain.prepare(), WorkerLimits.apply() else { _exit(WorkerExit.unconfined.rawValue) }
-    // If the member died before the limits were applied, the socket is closed and this fails.
+    // From here on, the member's death kills this worker. If the member died earlier, the closed socket ends `serve`.
     let isDone = WorkerMain.serve(WorkerSocket(descriptor: STDIN_FILENO))
     _exit((isDone ? WorkerExit.done : .disconnected).rawValue)
 }
@@ -33,7 +33,7 @@ private enum WorkerLimits {
     private static let cpuSeconds: rlim_t = 65
 
     static func apply() -> Bool {
-        // First, because the file belongs to root once the process is not dumpable. It is absent without /proc.
+        // This comes first, because `process_confine` makes root the file's owner. Without /proc there is no such file.
         let score = open("/proc/self/oom_score_adj", O_WRONLY)
         if score >= 0 {
             _ = write(score, "1000", 4)

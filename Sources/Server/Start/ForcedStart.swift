@@ -13,7 +13,7 @@ internal import Storage
 internal import Synchronization
 internal import Transport
 
-/// Waits for a leader after a start with the flag; without one or a reachable majority, the peers count as lost.
+/// Waits for a leader after a start with the flag; peers count as lost if there is no leader and no reachable majority.
 final class ForcedStart: Sendable {
     private let directory: DataDirectory
     private let pollsMin: Int
@@ -78,8 +78,7 @@ final class ForcedStart: Sendable {
                 polls += 1
                 guard polls % Self.pollsPerAttempt == 0 else { continue }
                 if status.isURLUnconfirmed {
-                    // Peers never dial this address, so their being up does not mean that this process will get a
-                    // leader.
+                    // Peers never dial this process's address, so even a reachable majority may never give it a leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
                     if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
                 } else if let reached = reachableMajority(pages, ownID) {
@@ -114,7 +113,9 @@ final class ForcedStart: Sendable {
             metadata: ["reached": "\(reached.joined(separator: ", "))"])
     }
 
-    /// The peer URLs of voters that accept connections; nil if they and this member are no majority, empty if unknown.
+    /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
+    ///
+    /// It is empty if the member table cannot be read.
     private func reachableMajority(_ pages: PageStore, _ ownID: UInt64) -> [String]? {
         let voters: [MemberRow]
         do throws(StorageError) {
@@ -122,7 +123,7 @@ final class ForcedStart: Sendable {
                 try MemberTable(connection: reader.connection).all()
             }.filter { $0.role == .voter }
         } catch {
-            // The member table is unreadable, so there is no usable data for a new cluster either.
+            // Keep waiting: with an unreadable member table, there is no usable data for a new cluster either.
             return []
         }
         let reached = voters.filter { $0.id != ownID }.compactMap { row in

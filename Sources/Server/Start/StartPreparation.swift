@@ -39,7 +39,7 @@ struct StartPreparation {
                 configuration: configuration, directory: directory, logger: logger
             ).run()
         }
-        // A migrating member needs certificates now, and no DNS discovery; a new member's certificates depend on it.
+        // A migration needs the certificates now. Otherwise they are made after discovery, which can change their URLs.
         let migrates = opened.decision == .migrate && !configuration.k8sDqlite.isOn
         if migrates {
             try configuration.makeCertificates(in: directory, logger: logger)
@@ -55,7 +55,9 @@ struct StartPreparation {
         return (directory, configuration)
     }
 
-    /// Decides how to start from what is on disk, and locks the directory; a refused directory is left unchanged.
+    /// Decides how to start from what is on disk, and locks the directory unless the start is refused.
+    ///
+    /// Before a refusal, the only change to the directory is to finish an interrupted change of its layout.
     func open() throws(NodeError) -> Opened {
         guard !InputFile.isFile(given.dataDirectory) else {
             throw .configuration(
@@ -68,7 +70,7 @@ struct StartPreparation {
             let etcd = EtcdFiles(layout, walDirectory: given.walDirectory)
             let logFolder = layout.logFolder(for: given)
             let decision = try decide(layout, etcd, logFolder)
-            // Only etcd's layout is upgraded, since tools for etcd never look into k8s-dqlite's directory.
+            // k8s-dqlite's directory keeps its layout: the upgrade is for etcd's tools, which never look there.
             let directory = try layout.open(
                 logFolder: logFolder, on: disk, upgrades: !given.k8sDqlite.isOn
             ) { text, isWarning in logger.log(level: isWarning ? .warning : .info, "\(text)") }

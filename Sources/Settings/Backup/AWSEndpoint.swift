@@ -7,7 +7,7 @@ internal import Etcd
 
 package struct S3Endpoint: Equatable, Sendable {
     package let url: WebURL
-    /// Whether the bucket name is part of the host name, if it is a valid DNS name.
+    /// Whether a bucket's name goes into the host name where possible, rather than into the path.
     let isVirtualHosted: Bool
     /// The host of S3 Transfer Acceleration, if that is enabled.
     var acceleratedHost: String?

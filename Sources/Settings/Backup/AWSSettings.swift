@@ -104,7 +104,7 @@ struct AWSSettings {
     private func findProfile(_ name: String) throws(ConfigurationError) -> AWSProfile? {
         let bare = name.split(whereSeparator: \.isWhitespace).map(String.init)
         let prefixed = ["profile", name]
-        // A header in the style of the other file counts only if there is no proper one.
+        // The config file uses `[profile NAME]` and the credentials file `[NAME]`; the other form is only a fallback.
         var inConfig = try config.section(name == "default" ? [bare, prefixed] : [prefixed])
         if inConfig == nil { inConfig = try config.section([bare]) }
         var inCredentials = try credentials.section([bare])

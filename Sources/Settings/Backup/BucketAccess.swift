@@ -62,8 +62,8 @@ package struct BucketAccess: Sendable {
 
     /// Reloads the credentials, to pick up a key that was rotated in the shared files.
     ///
-    /// - Throws: if anything else has changed. A file that is being rewritten must not select another identity, and
-    ///   a key for another server must not be used with this one.
+    /// - Throws: if the endpoint, region or source of credentials has changed. A file that is being rewritten must not
+    ///   select another identity, and a key for another server must not be used with this one.
     package func reloadedSource() throws(ConfigurationError) -> CredentialSource {
         guard source.usesProfileKey else { return source }
         let fresh = try BucketAccess(environment, for: "the bucket", read: read)

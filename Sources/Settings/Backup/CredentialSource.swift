@@ -50,7 +50,7 @@ package indirect enum CredentialSource: Equatable, Sendable {
         }
     }
 
-    /// Whether two sources differ at most in the key that one profile of one file holds.
+    /// Whether two sources are equal, apart from a different key in the same profile and file.
     func isSameExceptForKey(as other: CredentialSource) -> Bool {
         switch (self, other) {
         case (.profileKey(let key), .profileKey(let otherKey)): key.origin == otherKey.origin
@@ -202,7 +202,7 @@ struct CredentialChain {
         return .role(role, signedBy: signer)
     }
 
-    /// The credentials of a source profile, where a key takes precedence over a role so that a profile may name itself.
+    /// The credentials of a source profile; its key takes precedence over its role, so a profile can be its own source.
     private func source(
         in profile: AWSProfile, for parent: AWSProfile, visited: [String]
     ) throws(ConfigurationError) -> CredentialSource {

@@ -14,7 +14,9 @@ final class ClusterReporter: Sendable {
         var ended: Tick?
     }
 
-    /// The minimum gap between rounds, which need no login; results are not cached, as a member may have failed since.
+    /// The minimum gap between rounds, because clients can start them without a login.
+    ///
+    /// A finished round's reports are not reused, because a member may have failed since.
     private static let pauseMilliseconds: UInt64 = 100
     /// If a round takes longer, the replica's loop counts as hung.
     private static let timeout = ReportExchange.timeout + .milliseconds(400)

@@ -38,7 +38,7 @@ struct LeaderChangeLog {
     }
 
     mutating func disconnected(_ member: MemberID, now: UInt64) {
-        // Ignore a late close: this member itself closes the connections of an unresponsive leader after some seconds.
+        // Ignore a close long after the leader's last message: this member itself disconnects an unresponsive leader.
         guard member == leader, closed == nil, now < lastHeard + Self.causeMilliseconds else {
             return
         }

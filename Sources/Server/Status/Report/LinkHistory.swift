@@ -14,7 +14,7 @@ struct LinkHistory {
     private static let cloneWindowMilliseconds: UInt64 = 60_000
 
     mutating func connected(from address: String) {
-        // Clear the suspected clone: after a reboot, the real member is refused until its old connection times out.
+        // The clone may have been the member itself: after a reboot, it is refused until its old connection times out.
         (self.address, clone) = (address, nil)
     }
 

@@ -22,7 +22,7 @@ struct ReportExchange {
         var reports: [MemberReport]
     }
 
-    /// Even a busy peer responds after its current batch; a peer that takes longer counts as unresponsive.
+    /// A peer counts as unresponsive after this time, which lets even a busy one finish its current batch.
     static let timeout = TimeAmount.milliseconds(500)
 
     /// Nil once the network has stopped, and in tests of the network alone.
@@ -54,7 +54,7 @@ struct ReportExchange {
         histories[connection.member, default: LinkHistory()].disconnected(now: now)
     }
 
-    /// A process was refused although its ID is that of a connected member.
+    /// Records that a process was refused while a member with the same ID is connected.
     mutating func refusedClone(_ hello: PeerHello) {
         histories[hello.from]?.refusedClone(at: hello.url, now: MonotonicClock.now.milliseconds)
     }
