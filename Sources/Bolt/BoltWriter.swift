@@ -5,8 +5,8 @@
 
 /// A streaming writer of a bbolt file; confined to one thread.
 ///
-/// Both passes must supply the same buckets and entries, one bucket at a time in any order, and end with `finishPass`.
-/// During the second pass, bytes accumulate in `output`, which the caller drains.
+/// Both passes must supply the same buckets and entries, and end with `finishPass`. Buckets are written one at a time,
+/// and need not be sorted. During the second pass, bytes accumulate in `output`, which the caller drains.
 public final class BoltWriter {
     static let pageSize = 4096
     private static let firstTreePage: UInt64 = 3

@@ -44,7 +44,7 @@ public struct PeerHistory: Equatable, Sendable {
     public var lastIndex: UInt64
     /// Whether no member has connected to this process yet.
     ///
-    /// Members dial the URLs in their tables, so they never reach a copy of a member that runs somewhere else.
+    /// This stays true for a copy of a member at another address, because members dial the URLs in their tables.
     public var hasNoInboundPeer = false
     /// Whether `hasNoInboundPeer` holds and the member's own table lists none of its advertised peer URLs.
     public var isURLUnconfirmed = false

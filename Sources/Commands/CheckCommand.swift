@@ -74,7 +74,7 @@ enum CheckCommand {
             do {
                 try configuration.checkAdvertisedURLs(of: try configuration.ownInitialMember())
             } catch {
-                // A member with data ignores these flags, and may have been moved since.
+                // A member with data ignores --initial-cluster, and its URLs may have changed since its first start.
                 if !InputFile.isDirectory("\(configuration.dataDirectory)/member") {
                     errors.append("\(error)")
                 }

@@ -27,7 +27,7 @@ final class ClusterClient {
 
     private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
 
-    /// Makes a call, and converts any failure to an `CommandError`.
+    /// Makes a call, and converts any failure to a `CommandError`.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
     ) throws(CommandError) -> Response {
@@ -59,7 +59,8 @@ final class ClusterClient {
                 }
             } catch {
                 guard hasConnected, Self.isTransient(error) else { throw error }
-                // Try every endpoint even after the deadline: a hung member can use it up while the rest have a quorum.
+                // Try every endpoint even past the deadline: a hung member may take that long, yet others have a
+                // quorum.
                 guard MonotonicClock.nanoseconds < deadline || attemptCount < endpoints.urls.count
                 else {
                     throw .connection(

@@ -51,7 +51,7 @@ func versionText(calledBy path: String) -> String {
 
 private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").last == "etcd" }
 
-/// Runs a subcommand and exits with its status; without a subcommand, returns the server's flags.
+/// Runs a subcommand and exits with its status; without a subcommand, leaves the server's flags in `arguments`.
 ///
 /// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
 private func runCommand(_ arguments: inout [String]) {
@@ -70,7 +70,7 @@ private func runCommand(_ arguments: inout [String]) {
     }
 }
 
-/// Runs a k8s-dqlite subcommand and exits, or turns the arguments into server flags with its default directory.
+/// Runs a k8s-dqlite subcommand and exits; without one, adds the default storage directory to `arguments`.
 private func runK8sDqliteCommand(_ arguments: inout [String]) {
     switch K8sDqliteCommand(arguments) {
     case .serve(let flags): arguments = flags

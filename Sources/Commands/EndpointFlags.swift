@@ -38,7 +38,7 @@ struct EndpointFlags {
     private(set) var guessedURLs: [EndpointURL] = []
     private var tls = ClientTLS()
     private var login: AuthenticateRequest?
-    /// Whether the operator has accepted that a password is sent without TLS.
+    /// Whether a password may be sent without TLS; true if one of the initial `urls` is plain HTTP.
     private var allowsPlainLogin = false
 
     /// - Parameter nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
@@ -99,7 +99,7 @@ struct EndpointFlags {
         } catch {
             return Console.warn("martlet: not using \(member.source): \(error)")
         }
-        // A certificate is for the advertised host, not for the address that is bound.
+        // TLS needs the advertised URL, because a certificate is for that host, not for the address that is bound.
         let advertised = settings.advertiseClientURLs.first
         let plain = settings.listenClientURLs.first { !$0.scheme.isSecure }.map { url in
             let isAny = ["0.0.0.0", "::"].contains(url.host)
@@ -164,7 +164,7 @@ struct EndpointFlags {
             tls: url.scheme.isSecure ? tls : nil)
     }
 
-    /// Logs in on a connection; returns the token, which is empty without a user.
+    /// Logs in and returns the token; empty without a user, or if the password may not be sent to a plain HTTP `url`.
     func logIn(_ client: GRPCClient, at url: EndpointURL) throws(ClientError) -> String {
         guard let login, url.scheme != .http || allowsPlainLogin else { return "" }
         return (try client.call(.authenticate, login.encoded()) as LoginToken).token
@@ -190,7 +190,7 @@ struct EndpointFlags {
         throw .refused(reasons.joined(separator: "; "))
     }
 
-    /// Runs `body`, and converts a `ClientError` to an `CommandError` for the user.
+    /// Runs `body`, and converts a `ClientError` to a `CommandError` for the user.
     static func withClientErrors<Result>(
         _ body: () throws(ClientError) -> Result
     ) throws(CommandError) -> Result {

@@ -25,7 +25,7 @@ enum FormatCommand {
             fileCount: 0, takesMoreFiles: true, flags: EndpointFlags.all, shared: []),
         run: run)
 
-    /// Attempts to raise the format while members seem unreachable, as an idle member may not have reported yet.
+    /// How often to try raising the format while members seem unreachable, as an idle one may not have reported yet.
     private static let attemptsMax = 10
     private static let pauseMicroseconds: UInt32 = 300_000
     private static let pollsPerReport = 30
@@ -102,7 +102,7 @@ enum FormatCommand {
                         reason: "etcdserver: permission denied: the role root is needed")
                 }
             }
-            // Confirm with a linearizable read, which fails on an older release that a format 2 cluster has excluded.
+            // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
             let _: ReceivedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
             return nil

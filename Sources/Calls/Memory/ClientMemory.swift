@@ -2,7 +2,7 @@
 // Belongs here: totals and thresholds. Never here: the pool's size (MemoryBudget.swift), handling refusals.
 // Source: Memory.md, "When memory runs short".
 //
-//   0 % ------ 60 %: slow clients are canceled ------ 80 %: large messages wait or are refused ------ 100 %: small ones
+//   60 %: slow clients are canceled --- 80 %: large messages wait or are refused --- 100 %: small requests are refused
 
 internal import Synchronization
 

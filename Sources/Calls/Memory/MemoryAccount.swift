@@ -1,6 +1,6 @@
 // MemoryAccount.swift: one event loop's accounting and admission control for client memory.
 // Belongs here: the threshold for each kind of allocation. Never here: the totals (ClientMemory.swift).
-// Small charges are summed locally, so that a request causes no write to memory that other threads read.
+// Small charges are summed locally, so that a small request rarely writes to memory that other threads read.
 
 /// An event loop's view of `ClientMemory`; confined to that loop.
 package final class MemoryAccount {
@@ -61,8 +61,8 @@ package final class MemoryAccount {
 
     /// Whether the next part of a list may be read.
     ///
-    /// Lists hold memory while waiting for more, so they could deadlock. A list whose client has read all earlier parts
-    /// may therefore use the reserve.
+    /// Lists hold memory while they wait for more memory, so they could deadlock. A list whose client has read all
+    /// earlier parts may therefore use the reserve.
     package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
         admits(response: bytes) || admitsLarge(bytes - (isDrained ? reserveBytes : 0))
     }
@@ -86,7 +86,7 @@ package final class MemoryAccount {
             || admits(request: 0, isLightlyLoaded: bytes <= ClientMemory.smallBytesMax)
     }
 
-    /// Whether a paused stream may keep `bytes` buffered; the reserve lets keepalive streams outlast large requests.
+    /// Whether a paused stream may keep `bytes` buffered; unlike a large request, it may use the reserve.
     ///
     /// - Parameter connectionBytes: the bytes buffered by all streams of the connection.
     package func admits(paused bytes: Int, of connectionBytes: Int) -> Bool {
@@ -96,7 +96,7 @@ package final class MemoryAccount {
 
     /// Whether a long-lived allocation, such as a stream or watch, may be added; part of the pool is kept for messages.
     ///
-    /// - Parameter isLightlyLoaded: whether the client has few long-lived allocations, and so may use a reserve.
+    /// - Parameter isLightlyLoaded: whether long-lived allocations may fill 55 % of the capacity instead of 45 %.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
         shared.longLivedBytes + pendingLongLived + bytes <= shared.capacity / 100
             * (isLightlyLoaded ? 55 : 45)

@@ -225,7 +225,7 @@ struct BackupCommands {
         output.printLine("all files are intact")
     }
 
-    /// Like `newest(in:)`, but waits up to the RPO for the archive to catch up with a newer scheduled backup.
+    /// Like `newest(in:)`, but gives the archive the RPO plus `graceSeconds` to catch up with a newer scheduled backup.
     private func newestOnceCaughtUp() throws(CommandError) -> Result<ArchiveTarget, CommandError> {
         var catalog = catalog
         while case .failure = newest(in: catalog), let chain = catalog.chains.first,

@@ -104,7 +104,7 @@ struct ClusterArchiveCommands {
                     "the change has not reached \(location), which ends at revision \(target.revision)"
                 )
             }
-            // A copy of the cluster has the same timeline, and may have a longer log.
+            // Check the chain too: a copy of the cluster has the same timeline, and may have a longer log.
             let writers = try writers()
             guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
                 throw .refused(

@@ -7,7 +7,7 @@ internal import Offline
 
 /// Prints changes as they come, in bounded memory, or collects them for a JSON document.
 struct HistoryListing {
-    /// This many deletions in one revision, or in consecutive seconds, are a mass deletion.
+    /// This many deletions in one revision, or in one burst, are a mass deletion.
     private static let massDeletionMin: Int64 = 10
     /// Deletions at most this far apart belong to the same burst.
     private static let burstSeconds: Int64 = 2

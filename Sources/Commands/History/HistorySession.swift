@@ -192,7 +192,7 @@ final class HistorySession {
         throws(CommandError)
     {
         guard !hasSource, !namesTimeline else { return }
-        // A compacted time is resolved from the archive, which still has the discarded changes.
+        // If the revision at that time is compacted, the archive is read, which still has the discarded changes.
         guard live.archive.isEmpty || live.latest >= max(1, live.compacted) else { return }
         let revision =
             live.earliest == live.latest && live.latest > 0
@@ -231,7 +231,7 @@ final class HistorySession {
         )
     }
 
-    /// Refuses a time that a clock jump or skew makes ambiguous in the cluster, which a backup may not reveal.
+    /// Refuses a time that a clock jump or skew makes ambiguous in the cluster; a backup may not record the jump.
     private func refuseAfterJump(_ point: HistoryPoint?, _ live: ChangesResponse?)
         throws(CommandError)
     {
@@ -249,7 +249,7 @@ final class HistorySession {
                     "this server records no times: name a revision, or a backup with --\(sourceFlag)"
                 )
             }
-            // The archive adds timestamps only for compacted revisions; for others, report the cluster's error.
+            // The archive helps only if the time may fall among compacted revisions; otherwise throw the lookup error.
             if live.archive.isEmpty || live.earliest > 0 && live.earliest >= live.compacted {
                 _ = try point.revision(from: live.lookup, in: "the cluster")
             }
@@ -270,7 +270,7 @@ final class HistorySession {
 
     /// Opens the archive that the flag names, or else the cluster's, and selects a timeline.
     ///
-    /// - Parameter point: a revision to wait for, for some seconds, if the cluster has not archived it yet.
+    /// - Parameter point: if it is a revision that the cluster has not archived yet, waits some seconds for it.
     /// - Returns: the archive, and the timeline from `--timeline`, else the cluster's timeline if archived, else nil.
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil

@@ -1,7 +1,7 @@
 // OwnerProtection.swift: protects the owners and dependents of the objects that an undo leaves alone.
 // Belongs here: following owner references. Never here: the rules for one key (UndoProtection.swift).
-// Otherwise Kubernetes' garbage collector would delete a protected claim once its StatefulSet has another UID, or an
-// older version of a Secret that is restored without its owner.
+// Without this protection, Kubernetes' garbage collector would delete a protected claim once its StatefulSet has
+// another UID. It would also delete an older version of a Secret that is restored without its owner.
 
 internal import Etcd
 internal import Offline
@@ -58,7 +58,7 @@ final class OwnerProtection {
         try add([.given], imply: Self.effectsOfKeeping(past: past, present: present))
     }
 
-    /// Records an object that is restored unconditionally, and so is lost if one of its owners is lost.
+    /// Records an object that is unchanged or restored unconditionally; it is lost if one of its owners is lost.
     func restore(_ past: KubernetesObject) throws(CommandError) {
         try add(past.owners.map(Fact.lost), imply: [.lost(past.uid)])
     }

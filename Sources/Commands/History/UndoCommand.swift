@@ -188,7 +188,7 @@ struct UndoCommand {
         return (plan, client)
     }
 
-    /// Asks for confirmation and saves the plan; returns false if there is nothing to write.
+    /// Asks for confirmation and saves the plan; returns false in a dry run, or if there is nothing to write.
     private func confirmAndSave(_ plan: UndoPlan) throws(CommandError) -> Bool {
         guard plan.header.stepCount > 0, !report.isDryRun else { return false }
         guard isConfirmed || Console.confirm("Write these changes?") else {

@@ -63,7 +63,7 @@ final class UndoExecution {
         do throws(CommandError) {
             try apply(steps)
         } catch {
-            // A refusal of a retry does not prove that the earlier attempt was not applied.
+            // Record refused steps only for a first attempt: a repeated step may have been applied before.
             try plan.commit(pending) { () throws(CommandError) in
                 for (step, _) in unwritten where !isRepeated {
                     try plan.addUnwritten(step, because: nil)
@@ -129,7 +129,7 @@ final class UndoExecution {
             try client.attemptPipelined(.range, requests)
         }
         for (step, result) in zip(steps, results) {
-            // If that revision is compacted, the writer is unknown, and the step counts as applied.
+            // If `sentRevision` is compacted, the writer is unknown, and the step counts as applied.
             if case .success(let response) = result,
                 response.kvs.first?.modRevision ?? 0 != step.expected
             {
