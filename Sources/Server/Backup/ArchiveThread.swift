@@ -226,7 +226,7 @@ final class ArchiveThread: @unchecked Sendable {
         submit(body)
     }
 
-    /// Submits a request that makes an idle leader check its clock, which it otherwise does with each batch.
+    /// Submits a request that makes an idle leader check its clock; a busy leader checks it with each batch.
     private func checkClockIfDue() {
         guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
         let (reading, term) = (clocks.read(), inbox.status.term.rawValue)

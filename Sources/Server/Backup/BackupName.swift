@@ -55,7 +55,7 @@ struct BackupName: Equatable, Comparable {
 
     /// Whether this backup and `newer` come from the same incarnation of the same cluster.
     ///
-    /// A name without an incarnation counts as foreign if its revision is higher: it has data that `newer` lacks.
+    /// A name without an incarnation is foreign if its revision is above that of `newer`, which then lacks its data.
     func isOfSameCluster(as newer: BackupName) -> Bool {
         guard clusterID == newer.clusterID else { return false }
         return incarnation == 0 ? revision <= newer.revision : incarnation == newer.incarnation

@@ -1,6 +1,6 @@
 // BackupScheduler.swift: the thread that makes backups when they are due.
 // Belongs here: when and on which member backups run, logs and metrics. Never here: writing the file (BackupWriter).
-// The wall clock is used only for the age of files, which is safe because no other component relies on the result.
+// The wall clock only dates backups; due times are on the monotonic clock.
 
 internal import Glibc
 internal import Logging
@@ -42,7 +42,7 @@ final class BackupScheduler: @unchecked Sendable {
 
     /// The directories that scheduler threads of this process write to.
     ///
-    /// After a node restarts in-process with a snapshot, the previous thread may still be blocked on the disk.
+    /// A new thread must wait for its predecessor, which may still be blocked on the disk after an in-process restart.
     private static let directoriesInUse = Mutex<Set<String>>([])
     /// How long `stop` waits for the thread to exit.
     static let stopTimeoutNanoseconds: UInt64 = 3_000_000_000
@@ -116,7 +116,7 @@ final class BackupScheduler: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         guard let reader else { return }
-        // Client writes are throttled for a backup that makes progress, but not for a stuck one: abort that earlier.
+        // A stuck backup is not worth slowing client writes for, so it gets only a quarter of the limit.
         let isStuck = MonotonicClock.nanoseconds - lastProgress > Self.stuckNanoseconds
         let limit = (overlayBytesMax ?? reader.pinnedBytesMax) / (isStuck ? 4 : 1)
         guard reader.isTooOld(overlayBytesMax: limit), reader.revokePin() else { return }
@@ -171,7 +171,7 @@ final class BackupScheduler: @unchecked Sendable {
                 let timeInName = newest.millisecondsSince1970
             else { return 0 }
             pendingUpload = newest
-            // A future timestamp, as after the clock was set back, must not postpone backups.
+            // A future timestamp, as after the clock was set back, must not postpone a backup beyond one interval.
             let now = LogTimestamp.now().millisecondsSince1970
             let createdAt = min(timeInName, now)
             metrics.lastSeconds.set(createdAt / 1000)

@@ -65,7 +65,7 @@ struct BackupWriter {
     static let reserveBytes: UInt64 = 16 << 20
     /// The space left free if backups share the store's disk, because a full disk makes the store refuse writes.
     ///
-    /// It covers the WAL for lagging members (256 MiB), pages awaiting a checkpoint (160 MiB) and a segment (64 MiB).
+    /// It covers the default WAL for lagging members (256 MiB), a segment (64 MiB) and 192 MiB of changed pages.
     static let storeReserveBytes: UInt64 = 512 << 20
 
     struct Report {
@@ -249,8 +249,8 @@ struct BackupWriter {
 
     /// Removes this incarnation's oldest backups beyond `keep`, but never `created`.
     ///
-    /// The cluster ID is derived from flags, so a cluster that is bootstrapped again by accident (an unmounted disk, a
-    /// changed name) has the old cluster's ID. The old cluster's backups may be all that is left of its data.
+    /// The cluster ID is not enough: it is derived from flags, so a cluster that is bootstrapped again by accident (an
+    /// unmounted disk, a changed name) has the old ID. The old backups may then be all that is left of the data.
     func removeOld(keep: Int, created: BackupName?) -> Removal {
         var removal = Removal()
         do throws(BackupError) {
@@ -258,7 +258,7 @@ struct BackupWriter {
             if let created { newest = created } else { newest = try currentName() }
             let now = BackupName(clusterID: identity.clusterID, at: .now(), revision: .max)
             let all = try listed().filter { $0.clusterID == identity.clusterID }
-            // Without this cluster's incarnation, backups cannot be attributed to another incarnation.
+            // While this cluster's own incarnation is unknown, no backup can be said to belong to another one.
             if newest.incarnation != 0 {
                 removal.others = all.filter { !$0.isOfSameCluster(as: newest) }
             }

@@ -166,7 +166,7 @@ final class AutomaticJoin: Sendable {
 
     /// Sends the StatefulSet's replica count to the cluster, whose leader may not have polled it yet.
     ///
-    /// - Returns: whether this pod is within the desired replicas; also true if the count cannot be read.
+    /// - Returns: whether this pod is a desired replica; false without a count, but true if reading the count fails.
     private func declareDesiredSize(
         at target: MemberSeeds.Target, _ participant: ParticipantResponse
     ) -> Bool {
@@ -184,7 +184,7 @@ final class AutomaticJoin: Sendable {
 
     private func initializeDirectory(_ stored: StoredIdentity) throws(NodeError) {
         let directory = search.withLock { $0.end() }
-        // Outside the lock, which blocks peer requests: a removed member's old data may have to be cleared first.
+        // Peer requests need the lock, so do this outside it: clearing a removed member's old data may be slow.
         try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.initialize(as: stored)
         }

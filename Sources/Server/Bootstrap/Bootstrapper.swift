@@ -21,8 +21,9 @@ struct Bootstrapper {
 
     /// How many rounds of querying all members are made before startup fails.
     private static let roundsMax = 10
-    /// How many rounds request a new identity, which members refuse just after their own start and while the old
-    /// identity is still connected.
+    /// How many rounds of asking for a new identity are made before startup fails.
+    ///
+    /// Members refuse the request just after their own start, and while the old identity is still connected.
     private static let replacementRoundsMax = 100
     private static let pauseMilliseconds: UInt64 = 500
 
@@ -178,11 +179,11 @@ extension Configuration {
         initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)
     }
 
-    /// Whether to discard the identity of an initial member without data, because the flags now say to join or list
-    /// other initial members, or because its bootstrap was refused.
+    /// Whether to discard the identity of an initial member without data.
     ///
-    /// This is safe: a member without data has never voted or served. Flags that list only this member are ignored,
-    /// since that is also the default of `--initial-cluster`: a single-node cluster would serve while its peers wait.
+    /// It is discarded if the bootstrap was refused, if the flags now say to join, or if they list different initial
+    /// members. This is safe: a member without data has never voted or served. A list of only this member does not
+    /// count, because it is the default of `--initial-cluster`: the member would serve alone while its peers wait.
     func shouldDiscardIdentity(
         _ stored: StoredIdentity, _ directory: DataDirectory
     ) throws(StorageError) -> Bool {

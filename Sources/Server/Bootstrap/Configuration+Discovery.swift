@@ -12,7 +12,7 @@ internal import Storage
 extension Configuration {
     /// Replaces `--initial-cluster` with the members found through `--discovery-srv` or a discovery service.
     ///
-    /// Blocks on name servers, so the main thread must call it at startup, before anything else uses the network.
+    /// Blocks on name servers or the discovery service, so it must not be called on an event loop.
     mutating func discoverCluster(
         in directory: DataDirectory, by names: any NameService, logger: Logger
     ) throws(NodeError) {

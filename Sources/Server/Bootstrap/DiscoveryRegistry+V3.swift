@@ -83,7 +83,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
                 if try client.next() != nil { _ = try client.next() }
                 return
             } catch {
-                // Includes the watch's timeout. The next call of `registrations()` reports any lasting error.
+                // The watch's timeout arrives here too. The next call of `registrations()` reports any lasting error.
                 if case .refused = error { return }
             }
         }

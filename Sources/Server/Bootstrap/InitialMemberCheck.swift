@@ -17,7 +17,7 @@ final class InitialMemberCheck: @unchecked Sendable {
     // @unchecked Sendable: `thread` belongs to the owner; `client` is set once.
     private let stored: StoredIdentity
     private var client: BootstrapClient
-    /// Whether all initial members must respond, not just a quorum, as after `martlet bootstrap`.
+    /// Whether all initial members must respond, not just a quorum; true with `--martlet-members`.
     private let needsAll: Bool
     private let directory: DataDirectory
     private let logger: Logger

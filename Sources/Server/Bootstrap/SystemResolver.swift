@@ -9,7 +9,7 @@ internal import Storage
 
 /// Queries the system's name servers; blocks, so it must not be used on an event loop.
 package struct SystemResolver: NameService {
-    /// No lookup starts after this time; the C library limits each lookup to a few seconds.
+    /// How long after `init` a lookup may still start; the C library limits each lookup to a few seconds.
     private static let timeoutNanoseconds: UInt64 = 30_000_000_000
     /// The maximum size of a DNS message.
     private static let responseBytesMax = 65_535

@@ -33,7 +33,7 @@ extension Configuration {
         return uses.filter { !$0.file.isEmpty }.compactMap { use, file, urls in
             do throws(TransportError) {
                 let all = try Certificate.all(in: file)
-                // During a rotation, a CA file may hold both the old and the new CA.
+                // During a rotation, a CA file may hold both the old and the new CA: report the one that expires last.
                 let newest = use.hasSuffix("-ca") ? all.max { $0.notAfter < $1.notAfter } : nil
                 return CertificateReport(newest ?? all[0], use: use, file: file, urls: urls)
             } catch {

@@ -56,7 +56,7 @@ final class S3Credentials: Sendable {
     /// Forces the next request to fetch a new key, after the server has rejected the cached one.
     func invalidate() { state.withLock { $0.refreshAt = 0 } }
 
-    /// Rereads the AWS files; keeps the last valid source if they are missing, incomplete or changed beyond the key.
+    /// Rereads the AWS files; keeps the last valid source if they are unusable, or if more than the key has changed.
     private func reloadSource() -> CredentialSource {
         do throws(ConfigurationError) {
             let source = try access.reloadedSource()
