@@ -1,4 +1,4 @@
-// CommandError.swift: why a command, or a step that the server's start shares with one, failed.
+// CommandError.swift: why a command failed; also used by the startup steps that the server shares with commands.
 // Belongs here: the cases, their messages and exit statuses. Never here: detecting a failure (the commands).
 
 internal import Member
@@ -30,7 +30,7 @@ package enum CommandError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Runs a piece of Storage for a command.
+/// Runs a storage operation and converts its error to `CommandError.store`.
 package func withStorageErrors<Result>(
     in directory: String, _ body: () throws(StorageError) -> Result
 ) throws(CommandError) -> Result {
@@ -41,7 +41,7 @@ package func withStorageErrors<Result>(
     }
 }
 
-/// Runs a piece of a reader or writer of one file for a command.
+/// Runs an operation on one file and converts any error to `CommandError.corrupt`.
 package func withFileErrors<Result, Failure: Error>(
     _ file: String, _ body: () throws(Failure) -> Result
 ) throws(CommandError) -> Result {

@@ -9,7 +9,7 @@ package enum Console {
         write(Array("\(text)\n".utf8), to: descriptor)
     }
 
-    /// Writes bytes; false once nobody takes them any more.
+    /// Writes bytes; returns false if the write fails, for example because the pipe was closed.
     @discardableResult
     package static func write(
         _ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO

@@ -1,7 +1,7 @@
 // InputFile+Gzip.swift: transparently decompresses gzip input.
 // Belongs here: detecting and decompressing gzip. Never here: the content's format.
 // Source: RFC 1952 (the first two bytes); zlib's manual, gzread. Databases need random access, so the content is
-// decompressed into a scratch file, which is unlinked once SQLite has opened it.
+// decompressed into a scratch file. That file keeps its name until `unlinkTemporaryName`, so that SQLite can open it.
 
 internal import Bolt
 internal import CZlib

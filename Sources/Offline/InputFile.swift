@@ -1,6 +1,6 @@
 // InputFile.swift: a file opened read-only.
-// Belongs here: open(2), pread(2). Never here: formats. Storage's `Disk` opens for writing, so fails on read-only
-// media.
+// Belongs here: open(2), pread(2). Never here: formats.
+// Storage's `Disk` is not used, because it opens files for writing, which fails on read-only media.
 
 package import Bolt
 internal import Glibc
@@ -103,7 +103,8 @@ package final class InputFile: BoltSource {
 
     /// Whether any process has the file open for writing; false if the system cannot determine that.
     ///
-    /// The kernel refuses a read lease in that case (fcntl(2)). A granted lease is released at once to block no writer.
+    /// The test takes a read lease, which the kernel refuses if there is a writer (fcntl(2)). A granted lease is
+    /// released at once, so that it blocks no later writer.
     var isOpenForWriting: Bool {
         guard fcntl(descriptor, Self.setLease, Int32(F_RDLCK)) != 0 else {
             _ = fcntl(descriptor, Self.setLease, Int32(F_UNLCK))

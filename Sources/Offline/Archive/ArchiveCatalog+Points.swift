@@ -121,7 +121,7 @@ extension ArchiveCatalog {
             guard !isKnown else { return target }
             let lastChangeText =
                 "the last change in \(store.location) was made at \(CivilTime.text(chain.latestSecond))"
-            // Release b88ff637 never confirms the end of a chain.
+            // Release b88ff637 never marks a chain as complete, so for its chains warn instead, unless `latest` is set.
             guard latest == nil,
                 try withArchiveErrors({ () throws(ArchiveError) in
                     try chain.isOfOlderRelease(in: store)
@@ -139,7 +139,7 @@ extension ArchiveCatalog {
         throw outOfRangeError(CivilTime.text(second), candidates)
     }
 
-    /// The last revision of a chain before another writer's changes, as seen from a timeline; nil if there are none.
+    /// The last revision of `chain` before another cluster wrote to it; nil if the timeline's chains record none.
     private func ownRevision(of chain: ArchiveChain, on timeline: UInt64) -> Int64? {
         chains(of: timeline).map(\.chain).ownRevision(of: chain)
     }
@@ -174,7 +174,7 @@ extension ArchiveCatalog {
         }
     }
 
-    /// Whether a time falls into a chain of a timeline that a later chain has replaced.
+    /// Whether a time precedes a timeline's newest chain and falls into one of its earlier chains.
     package func isInEarlierChain(_ point: HistoryPoint?, on timeline: UInt64) -> Bool {
         guard case .time(let second) = point?.kind else { return false }
         let own = ownChains(of: timeline)
@@ -298,7 +298,7 @@ extension ArchiveCatalog {
         }
     }
 
-    /// The highest revision that clients of a timeline or of its relatives are known to have seen.
+    /// The highest archived revision of a timeline, of its relatives, and of all chains without a base.
     package func highestRevision(around timeline: UInt64) -> Int64 {
         let archived = (chains + chainsWithoutBase).filter {
             $0.bases.isEmpty || chains.areRelated($0.name.timeline, timeline)

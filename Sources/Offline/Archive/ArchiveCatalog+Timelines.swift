@@ -62,6 +62,8 @@ extension ArchiveCatalog {
     }
 
     /// Throws if another chain of the same timeline was written concurrently and neither has been superseded.
+    ///
+    /// Chains that belong to different members (`isSibling`) do not conflict.
     package func checkConcurrentChains(of chain: ArchiveChain) throws(CommandError) {
         let own = ownChains(of: chain.name.timeline)
         let names = own.conflictingChains(of: chain).map(\.name.text)

@@ -6,7 +6,7 @@ internal import Etcd
 package import Member
 internal import Storage
 
-/// Runs an archive operation and converts its error to an `CommandError`.
+/// Runs an archive operation and converts its error to a `CommandError`.
 package func withArchiveErrors<Result>(
     _ body: () throws(ArchiveError) -> Result
 ) throws(CommandError) -> Result {
@@ -25,7 +25,7 @@ package struct ScheduledBackup: Equatable {
         (self.path, self.timeline, self.revision, self.second) = (path, timeline, revision, second)
     }
 
-    /// The timeline from which the backup's cluster was restored, or 0; nil if the file is not locally readable.
+    /// The timeline from which the backup's cluster was restored, 0 for none; nil if the file is not locally readable.
     func parent() -> UInt64? {
         guard InputFile.isFile(path) else { return nil }
         do throws(CommandError) {

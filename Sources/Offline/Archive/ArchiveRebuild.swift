@@ -124,7 +124,7 @@ package final class ArchiveRebuild {
         }
     }
 
-    /// Replays from a base to the next base or the end of the chain, and checks the result as a restore does.
+    /// Replays from a base to the next one, or else to the end of the chain, where it also calls `verifyDatabase`.
     ///
     /// - Returns: the last revision that can be restored from the base, and the error that stopped the replay, if any.
     package func verify(

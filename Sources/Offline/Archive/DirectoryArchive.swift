@@ -56,7 +56,7 @@ package final class DirectoryArchive: ArchiveStore {
         }
     }
 
-    /// Skips the listing if the folder is unchanged since `name` was written, because it may hold a million files.
+    /// Avoids listing the folder, which may hold a million files, if it is unchanged since `name` was written.
     package func names(from name: String, in folder: String) throws(ArchiveError) -> [String] {
         let file = location + folder + name
         let parent = DataDirectory.parent(of: file)

@@ -1,14 +1,14 @@
 // DqliteDirectory.swift: reconstructs the database from the storage directory of a stopped k8s-dqlite.
 // Belongs here: checking that it is stopped, choosing a snapshot, replay. Never here: file formats, the tables.
-// Source: dqlite, raft/uv.c. The state is the newest snapshot that has both of its files, plus all later entries. A new
-// cluster does not need the members' addresses, certificates, or the vote in metadata1 and metadata2.
+// Source: dqlite, raft/uv.c. The state is the newest snapshot that has both of its files, plus all later entries. The
+// files with addresses, certificates and the vote (metadata1, metadata2) are not needed for it.
 
 internal import CChecksum
 internal import Etcd
 internal import Member
 internal import Storage
 
-/// A dqlite directory, locked for this object's lifetime so that no server from 2024 or later can start on it.
+/// A dqlite directory; its lock file, if it has one, stays locked so that dqlite 1.16.5 and later cannot start on it.
 final class DqliteDirectory {
     /// The reconstructed database, the last log entry read, and the cluster's nodes.
     struct State {

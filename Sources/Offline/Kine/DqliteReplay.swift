@@ -1,10 +1,11 @@
 // DqliteReplay.swift: applies dqlite log entries to a database file by overwriting pages.
 // Belongs here: command encoding, transactions. Never here: reading the log (DqliteLog.swift).
-// Source: dqlite, command.h, fsm.c. Sizes in bytes; integers are little-endian, the name NUL-terminated and padded to
-// 8.
+// Source: dqlite, command.h, fsm.c. Sizes are in bytes; integers are little-endian. The name is NUL-terminated and
+// padded to 8 bytes.
 //
-//   format 1, type 1, unused 6; type 2, pages: name, transaction 8, truncate 4, commit 1, unused 3, page count 4,
-//   page size 2, unused 2, page numbers 8 each, pages
+//   every command: format 1, type 1, unused 6
+//   a pages command continues: name, transaction 8, truncate 4, commit 1, unused 3, page count 4, page size 2,
+//   unused 2, page numbers 8 each, pages
 
 internal import Bolt
 

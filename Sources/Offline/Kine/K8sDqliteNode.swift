@@ -6,7 +6,7 @@ internal import Etcd
 package import Member
 package import Storage
 
-/// A stopped node, locked for this object's lifetime so that no k8s-dqlite from 2024 or later can start on it.
+/// A stopped node, whose directory stays locked for this object's lifetime if it has a lock file (`DqliteDirectory`).
 package final class K8sDqliteNode {
     /// A node as recorded in dqlite's log.
     package struct Peer: Equatable, Sendable {

@@ -61,7 +61,8 @@ final class KineDatabase {
 
     /// Opens the database and runs a full integrity check.
     ///
-    /// SQLite files have no checksums, and a file missing from a dqlite directory may not be detectable otherwise.
+    /// The check is needed because SQLite files have no checksums, and because it may be the only way to notice that a
+    /// file is missing from a dqlite directory.
     /// - Parameter revision: the revision at which to read the keys; nil for the latest.
     init?(_ file: InputFile, log: SQLiteLog?, through revision: Int64?) throws(CommandError) {
         files = [file, log?.file].compactMap { $0.map { ($0, $0.changeStamp) } }

@@ -32,7 +32,7 @@ final class KineRows: KineContent {
     private var invalidRows: (count: Int, first: Int64) = (0, 0)
 
     private static let compactionKey = Array("compact_rev_key".utf8)
-    /// The maximum revision that Martlet can store.
+    /// The exclusive upper bound of the revisions that can be imported.
     static let revisionMax: Int64 = 1 << 42
     /// The maximum number of corrupt ranges; a database with more is rejected.
     private static let lossesMax = 1000
@@ -41,14 +41,14 @@ final class KineRows: KineContent {
 
     /// The SQL expression for a row's value.
     ///
-    /// kine and k8s-dqlite leave the value of `compact_rev_key` empty; the compacted revision is in `prev_revision`.
-    /// kube-apiserver parses the value as that revision in decimal, and logs an error every second if it can't.
+    /// kine and k8s-dqlite store `compact_rev_key` with an empty value, so the expression fills in the compacted
+    /// revision from `prev_revision`. kube-apiserver logs an error every second if the value is not a number.
     private static let value = """
         CASE WHEN CAST(name AS TEXT) = 'compact_rev_key' AND NOT deleted AND coalesce(length(value), 0) = 0 \
         THEN CAST(printf('%d', max(0, coalesce(prev_revision, 0))) AS BLOB) ELSE value END
         """
 
-    /// Whether the database has a `kine` table with `id` as its rowid; sorting by id would otherwise take memory.
+    /// Whether the database has a `kine` table with `id` as its rowid, so that reading in id order needs no sort.
     static func hasTable(_ connection: Connection) throws(StorageError) -> Bool {
         try connection.integer(
             """
@@ -198,7 +198,7 @@ final class KineRows: KineContent {
         }
         if !gaps.isEmpty { try reportLostKeys() }
         guard let limit else { return }
-        // In a corrupt source, the last readable row may precede the compacted revision.
+        // Not written as a range, which would trap: in a corrupt source, `revision` may be below `compacted`.
         guard limit >= max(1, compacted), limit <= max(1, revision) else {
             let end = limit > revision ? "newest is \(revision)" : "oldest is \(max(1, compacted))"
             throw .refused("\(path) has no state at revision \(limit): the \(end)")

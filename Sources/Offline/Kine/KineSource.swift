@@ -13,7 +13,7 @@ package final class KineSource {
     package let path: String
     package let summary: KineSummary
     package let content: any KineContent
-    // Holds the lock that keeps k8s-dqlite from starting.
+    // Keeps the directory's lock file, if any, locked.
     private let directory: DqliteDirectory?
     /// Set if the source is a database file that is read in place.
     private let database: KineDatabase?

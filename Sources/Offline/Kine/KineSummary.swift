@@ -25,7 +25,7 @@ package struct KineSummary {
     private static let keysPerSecond: UInt64 = 20_000
     private static let bytesPerSecond: UInt64 = 50 << 20
 
-    /// - Parameter startTime: when reading began; the estimate includes that time, because an import reads again.
+    /// - Parameter startTime: when reading began; the estimate includes the time since, because an import reads again.
     init(
         _ product: String, _ content: any KineContent, _ corruption: KineCorruption,
         since startTime: UInt64

@@ -78,7 +78,7 @@ final class LayeredDatabase {
         opened = nil
         sqlite3_vfs_unregister(vfsPointer)
         vfsPointer.deallocate()
-        // `methods` is leaked on purpose: SQLite calls xClose when the last reference to the connection is released.
+        // `methods` is leaked on purpose: the connection may be released after this object, and then calls xClose.
         name.deallocate()
     }
 

@@ -29,7 +29,7 @@ package final class MicroK8sBackup: KineContent {
     package let compacted: Int64 = 0
 
     private static let blockBytes = 512
-    /// Caps `pairs` at 64 MB, which is more keys than dbctl ever exports.
+    /// About two million keys, which caps `pairs` at 64 MiB.
     private static let pairsMax = 2 << 20
     private static let entryBytesMax: UInt64 = 32 << 20
 

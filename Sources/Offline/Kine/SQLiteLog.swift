@@ -132,7 +132,7 @@ final class SQLiteLog {
                 "\(lost), but had \(indexed) complete frames: SQLite would ignore everything after frame \(committed)"
             )
         } else if indexed == nil, isTruncated || commits > 1 {
-            // There is no -shm file to compare with, but a server crash does not lose this much.
+            // With no -shm file to compare with, count a partial frame or more than one ignored commit as a loss.
             corruption.losses.append(
                 "\(lost): SQLite would ignore everything after frame \(committed)")
         } else if broken != nil || !pending.isEmpty {
