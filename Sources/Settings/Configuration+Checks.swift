@@ -14,7 +14,7 @@ extension Configuration {
         isDataDirectoryGiven = !dataDirectory.isEmpty
         if dataDirectory.isEmpty { dataDirectory = "\(name).martlet" }
         try discovery.check(alongside: initialCluster, martletMembers)
-        // Automatic membership detects at each start whether a cluster exists, so the flag is ignored.
+        // Automatic membership detects at each start whether a cluster exists, so --initial-cluster-state is ignored.
         if !martletMembers.isEmpty { initialClusterState = .new }
         if discovery.registry.isOn { initialClusterToken = discovery.registry.clusterToken }
         if !discovery.suffix.isEmpty, discovery.domain.isEmpty {
@@ -144,8 +144,8 @@ extension Configuration {
             try checkCiphers()
         }
         if clientCertAuth, trustedCAFile.isEmpty {
-            // With --auto-tls, etcd does not request client certificates. The name in an unverified certificate must
-            // not authenticate a user.
+            // The flag stays on only with --cert-file and a TLS listener. With --auto-tls, etcd requests no client
+            // certificates; turning the flag off keeps the name in an unverified one from authenticating a user.
             clientCertAuth = !certFile.isEmpty && secure != nil
             given.warnings.append(
                 clientCertAuth

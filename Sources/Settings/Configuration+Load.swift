@@ -160,7 +160,7 @@ extension Configuration {
         return value
     }
 
-    /// ETCD_ variables that set no flag and cause no warning; the last two do not map to `--version` or `--help`.
+    /// ETCD_ variables that set no flag, not even `--version` or `--help`, and cause no warning.
     private static let otherVariables: Set<String> = [
         "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION", "ETCD_HELP",
     ]

@@ -7,7 +7,8 @@ package import Member
 
 /// The settings of one node.
 ///
-/// Built only by the `load` functions, so each value has passed its flag's parser and the cross-checks.
+/// Built only by the `load` functions, which run each flag's parser and the cross-checks. Startup later changes some
+/// values, such as `dataDirectory`.
 package struct Configuration: Sendable, Equatable {
     // Name, directories and listeners.
     package var name = ""
@@ -49,8 +50,8 @@ package struct Configuration: Sendable, Equatable {
     package var electionTimeoutMilliseconds = 0
     /// The threshold of the failure detector; 0 to derive it from the heartbeat interval.
     package var failoverTimeoutMilliseconds = 0
-    /// Whether an unresponsive leader is replaced before the election timeout; off if only `--election-timeout` was
-    /// set.
+    /// Whether an unresponsive leader is replaced before the election timeout; off if `--election-timeout` is set
+    /// without `--martlet-failover-timeout`.
     package var fastFailover = true
     package var preVote = true
     /// Bytes of Raft log retained for lagging members, beyond what crash recovery needs.
@@ -102,7 +103,7 @@ package struct Configuration: Sendable, Equatable {
     package var watchProgressNotifyInterval = Duration.zero
 
     // gRPC and HTTP.
-    /// The minimum interval between a client's pings; more frequent pings cause a GOAWAY.
+    /// The minimum interval between a client's pings; repeated violations cause a GOAWAY.
     package var keepaliveMinTime = Duration.zero
     /// The time without traffic after which the server pings; zero = never.
     package var keepaliveInterval = Duration.zero
@@ -114,7 +115,7 @@ package struct Configuration: Sendable, Equatable {
     package var hostWhitelist: [String] = []
     package var enableGRPCGateway = true
     package var enableV2 = false
-    /// Whether the status page and its underlying report are served without authentication.
+    /// Whether the status page is served, and its underlying report is available without authentication.
     package var servesStatusPage = true
     package var metricsLevel = MetricsLevel.basic
 
@@ -141,7 +142,7 @@ package struct Configuration: Sendable, Equatable {
     package internal(set) var k8sDqlite = K8sDqliteSettings()
 
     // Unsafe settings.
-    /// Skips every fsync of the WAL, so a host crash loses acknowledged writes.
+    /// Skips the fsync of the WAL and of the database, so a host crash may lose acknowledged writes.
     package var unsafeNoFsync = false
     package var forceNewCluster = false
     /// Unsupported settings, which make a first start fail.

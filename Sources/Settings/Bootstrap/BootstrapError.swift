@@ -5,7 +5,7 @@
 package import Etcd
 package import Member
 
-/// A reason to refuse startup; nothing was written.
+/// A reason why a member refuses to start or, for `superseded` and `diverged`, to keep running.
 package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     /// `--name` is not in `--initial-cluster`.
     case nameUnknown(String, cluster: String)
@@ -35,7 +35,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     case superseded(String, marker: String)
     /// Like `superseded`, but for a migrated store, which may be newer than the cluster's.
     case diverged(String, marker: String)
-    /// A peer has etcd data in which this member has already started, and waits for a majority to migrate that data.
+    /// A peer is waiting for a majority to migrate etcd's data, and that data shows that this member has run before.
     case migrationPending(peer: UInt64)
     /// etcd runs at the peer URL of another initial member.
     case etcdRunning(url: String)

@@ -13,7 +13,7 @@ package enum BootstrapPlan: Equatable, Sendable {
     case bootstrap(Identity, members: [MemberRow])
     /// Join as a member that was added but has never started.
     case join(Identity, members: [MemberRow])
-    /// Query again: this member appears never to have started, but the responding peer is not the leader.
+    /// Query again: this member appears never to have started, but the responding peer is not an established leader.
     ///
     /// A stale member list can show a member as unstarted although it has since voted and lost its disk.
     case retry

@@ -125,7 +125,7 @@ package struct ClusterDiscovery {
         let own = InitialMember(name: configuration.name, peerURLs: found.ownURLs)
         let members = [own] + found.others
         let tls = configuration.peerTLS
-        // With --peer-auto-tls, peer certificates are not verified at all.
+        // No CA is needed with --peer-auto-tls, because peer certificates are then not verified at all.
         let isSelfSigned = tls.autoTLS && tls.certFile.isEmpty
         let secure = members.flatMap(\.peerURLs).first(where: \.scheme.isSecure)
         if let secure, tls.trustedCAFile.isEmpty, !isSelfSigned { throw .needsCA(secure) }

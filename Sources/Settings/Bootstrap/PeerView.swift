@@ -28,7 +28,7 @@ struct PeerView {
 
     /// This member's entry in the peer's member list.
     ///
-    /// The entry is also matched by URL, because a cluster restored with a different token has different member IDs.
+    /// Matching by ID alone is not enough, because a cluster restored with a different token has different member IDs.
     private var listed: WireMember? {
         running?.members.first {
             Self.matches($0, own) || (!joins && $0.id == initialIdentity.memberID)
@@ -43,7 +43,7 @@ struct PeerView {
         guard listed?.clientURLs.isEmpty ?? true else {
             return running.isMigrating ? .migrating : .started
         }
-        // An initial member votes before it announces client URLs, so it must never reuse its ID without its data.
+        // An initial member may have voted before announcing client URLs, so it counts as started even without them.
         if joins, listed?.id == initialIdentity.memberID { return .started }
         if !joins, running.clusterID != initialIdentity.clusterID { return .otherCluster }
         return running.mayBeStale ? .unconfirmed : .unstarted

@@ -32,7 +32,7 @@ struct CommandLineFlags: Equatable {
             // As in Go, "--" ends the flags; etcd accepts no arguments after it.
             if word == "--", rest.isEmpty { break }
             guard word.hasPrefix("-"), word != "-", word != "--" else {
-                // The stray argument may be part of the previous flag's value, which may be secret.
+                // Redact the stray argument if it is a URL, or may be part of the previous flag's secret value.
                 let before = items.last.flatMap { find($0.name) }
                 let isSecret = word.contains("://") || before.map { $0.shown(word) != word } == true
                 throw .strayArgument(text: isSecret ? Flag.redacted : word)

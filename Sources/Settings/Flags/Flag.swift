@@ -26,8 +26,10 @@ package struct Flag: Sendable {
         case implemented
         /// The value is validated and then ignored, for the given reason.
         case withoutEffect(String)
-        /// A non-default value makes a first start fail for the given reason, because ignoring it would bootstrap a new
-        /// cluster where clients expect another; a member with data only warns and stays in its cluster, as in etcd.
+        /// A non-default value makes a first start fail for the given reason.
+        ///
+        /// Ignoring the value would bootstrap a new cluster where clients expect another. A member that already has
+        /// data logs a warning and, as in etcd, stays in its cluster.
         case refused(String)
     }
 

@@ -1,5 +1,5 @@
 // GoDuration.swift: durations in the notation of etcd's flags: "100ms", "1h30m", "0".
-// Belongs here: parsing text to a Duration. Never here: the range that a flag allows (FlagTable.swift).
+// Belongs here: parsing text to a Duration. Never here: the range that a flag allows (FlagTable*.swift).
 // Source: the documentation of Go's time.ParseDuration.
 
 package enum GoDuration {

@@ -1,5 +1,5 @@
 // GoInteger.swift: integers in the notation of etcd's flags: "10000", "10_000", "0x2710".
-// Belongs here: parsing text to a number. Never here: the range that a flag allows (FlagTable.swift).
+// Belongs here: parsing text to a number. Never here: the range that a flag allows (FlagTable*.swift).
 // Source: the documentation of Go's strconv.ParseInt with base 0, except that a leading zero does not mean octal,
 // because users who write one intend a decimal number.
 
