@@ -5,7 +5,8 @@ package import Member
 package import Storage
 
 extension DataLayout {
-    /// Returns a disk that, when running as root, gives new files the owner of the data directory.
+    /// Returns a disk that, when running as root, gives new files the owner of the store's folder or, if that is
+    /// missing, of `member` or DATA.
     ///
     /// - Parameter inheritsFromParent: whether a missing data directory takes the owner of its nearest ancestor.
     package func disk(skipsSync: Bool = false, inheritsFromParent: Bool = false) -> PosixDisk {
@@ -16,7 +17,7 @@ extension DataLayout {
         return PosixDisk(skipsSync: skipsSync, owner: FileOwner(ofFirst: paths))
     }
 
-    /// Finishes an upgrade or downgrade of the layout that was interrupted, by upgrading.
+    /// Recovers from an interrupted upgrade or downgrade; in both cases the store ends up in layout 2.
     package func finishingInterruptedMove(on disk: PosixDisk) throws(CommandError) -> DataLayout {
         guard marker.isMoving, !isUnmounted else { return self }
         try LayoutMove(self, on: disk).upgrade()
@@ -27,7 +28,7 @@ extension DataLayout {
     ///
     /// - Parameters:
     ///   - logFolder: the directory for a new log; nil for the store's folder.
-    ///   - upgrades: false to keep layout 1, or to create a new store in it.
+    ///   - upgrades: false to leave an existing store in its layout, and to create a new store in layout 1.
     ///   - report: receives log messages, and whether each is a warning.
     package func open(
         logFolder: String?, on disk: PosixDisk, upgrades: Bool = true,
@@ -95,8 +96,8 @@ extension DataLayout {
             try disk.replace(markerPath, with: wanted.text)
         }
         for name in Self.linkNames {
-            // If `log` is a file that points to a log elsewhere, do not link it: an older release would follow the link
-            // and rewrite that log's mark.
+            // Do not link `log` if it is a file that points to a log elsewhere: an older release would follow the link
+            // and rewrite the `LogMark` that ties that log to this store.
             let isWanted = name != "log" || InputFile.isDirectory("\(newFolder)/log")
             if isWanted, try !Paths.exists("\(root)/\(name)") {
                 try Paths.link("\(root)/\(name)", to: "\(Self.storeSuffix)/\(name)", on: disk)
@@ -158,7 +159,7 @@ extension DataLayout {
 
     /// Starts a new store, for a restore or an import.
     ///
-    /// - Throws: `occupied` if the directory contains anything but files that Martlet leaves there without a store.
+    /// - Throws: `occupied` if the directory has a store, etcd's data, or files that `isUnoccupied` does not tolerate.
     package func beginStore(logFolder: String?) throws(CommandError) -> StoreBuilder {
         try checkConsistent()
         let disk = disk(inheritsFromParent: true)

@@ -65,12 +65,12 @@ extension DataLayout {
     {
         try withDiskErrors(of: root) { () throws(DiskError) in
             let names = try Paths.names(in: newFolder)
-            // A first start that has no identity yet also leaves the `snap` guard file, so that is no sign of a store.
+            // NEW marks an unfinished first start. Its `snap` guard file does not show that a store was lost.
             guard !names.contains("NEW") else { return .none }
             guard !InputFile.isDirectory(etcd.snap) else { return .none }
             if try etcd.keptFolder() != nil || InputFile.isFile(etcd.snap) { return .deleted }
-            // If the marker remains, all of `member` was deleted, which is the usual way to reset etcd. Any etcd WAL
-            // that remains dates from before the migration.
+            // A layout marker without the guard means that `member` was deleted, the usual way to reset etcd. But if
+            // etcd's WAL is still there, the store counts as lost: that WAL dates from before the migration.
             guard !marker.isCurrent else { return etcdState == .complete ? .deleted : .none }
             if try hasMigrationNote() || InputFile.isDirectory(etcd.oldKeptFolder) {
                 return .deleted

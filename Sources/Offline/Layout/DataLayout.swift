@@ -53,7 +53,7 @@ package struct DataLayout {
         }
     }
 
-    /// Maps a path ending in `member` or `member/martlet` to its data directory; returns other paths unchanged.
+    /// Maps the `member` or `member/martlet` folder of a layout 2 store to DATA; returns other paths unchanged.
     private static func root(of path: String) -> String {
         for suffix in [storeSuffix, "member"] where "/\(path)".hasSuffix("/\(suffix)") {
             let head = String(path.dropLast(suffix.count))
@@ -112,7 +112,8 @@ package struct DataLayout {
 
     /// Whether `member` is a dangling link, or was on a volume that is not mounted now.
     ///
-    /// Files under an unmounted mount point may be stale. In a copy of DATA (another inode), they are the real data.
+    /// Files left in the bare mount point may be stale. A copy of DATA, recognized by its different inode, does not
+    /// count as unmounted if its `member` has data.
     var isUnmounted: Bool {
         if Paths.resolved(member) == nil, Paths.isLink(member) { return true }
         guard let inode = marker.mountedIn, !isMemberMounted else { return false }

@@ -4,7 +4,7 @@
 //   DATA/member/snap/         etcd's database and snapshots; Martlet never changes a file in it
 //   DATA/member/snap.etcd/    the same directory after a migration
 //   DATA/member/snap          the guard, a text file: etcd and etcdutl fail on it, with or without --wal-dir
-//   DATA/member/wal/          etcd's WAL, which stays where it is; otherwise empty, for scripts that test for it
+//   DATA/member/wal/          etcd's WAL, which stays where it is; created empty if missing, as scripts test for it
 
 internal import Member
 package import Storage

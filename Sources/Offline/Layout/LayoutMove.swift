@@ -195,7 +195,7 @@ package struct LayoutMove {
     private func move(_ name: String, from: String, to: String) throws(DiskError) {
         let (source, target) = ("\(from)/\(name)", "\(to)/\(name)")
         guard try PathKind(source) == .directory else {
-            // An older release that failed to start here leaves an empty log directory.
+            // An older release that failed to start here leaves an empty log directory, which would block the rename.
             Paths.removeIfEmpty(target)
             guard Paths.areOnDifferentMounts(from, to) else {
                 return try disk.rename(source, to: target)

@@ -31,7 +31,7 @@ struct EtcdApplier {
         let permission = try permission(body, authority)
         guard permission != .denied else { return .refused }
         if let ambiguity = ambiguity(about: body) { return .stopped(reason: ambiguity) }
-        // Out of space, Martlet still accepts a transaction that only claims a compaction; etcd does not.
+        // When out of space, Martlet still accepts a put of Kubernetes' compaction key in a transaction; etcd does not.
         if executor.isOutOfSpace, case .txn(let txn) = body, txn.hasTopLevelPut,
             txn.writesOnlyCompactionKey
         {
@@ -91,7 +91,7 @@ struct EtcdApplier {
             return try checkKeys(ofLease: request.id, authority)
         }
         try executor.authorize(body, by: authority)
-        // etcd's interval tree of permissions may miss an empty range even if a permission covers its keys.
+        // etcd's interval tree may deny an empty range even if a permission covers it, so only root is sure to pass.
         guard body.hasEmptyRange else { return }
         try refusing { () throws(EtcdError) in
             let grant = try executor.auth.checkUserAndRevision(authority.caller)
@@ -154,7 +154,8 @@ struct EtcdApplier {
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
             return "it grants a permission of an unknown type (\(given.kind))"
         }
-        // Among permissions with the same start key, etcd updates only the first; otherwise it adds a duplicate.
+        // etcd compares a grant only with the first permission that has the same start key. If their range ends differ,
+        // it adds a duplicate instead of updating a later permission.
         let sameStart = role.permissions.filter { $0.key == given.key.array }
         let changed = sameStart.first { $0.rangeEnd == given.rangeEnd.array && $0.kind != kind }
         guard changed != nil, sameStart.count > 1 else { return nil }

@@ -141,7 +141,7 @@ package struct EtcdDirectory {
         return try EtcdReplay(log, after: index, path: logFolder, alarms: alarms)
     }
 
-    /// Loads the WAL files, starting with the one that contains entry `index`, or optionally with its predecessor.
+    /// Loads the WAL files from the one that contains entry `index`; `andOneBefore` adds the file before that one.
     private func files(
         from index: UInt64, andOneBefore: Bool, disk: any Disk
     ) throws(CommandError) -> [EtcdLogFile] {

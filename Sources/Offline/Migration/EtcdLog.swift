@@ -56,7 +56,7 @@ struct EtcdLog {
     private(set) var outline = EtcdLogOutline.empty
     /// The cluster and member that wrote the WAL; nil if it has no metadata record.
     private(set) var owner: Identity?
-    /// The entry at which etcd last saved or received a snapshot; 0 if it never did.
+    /// The index of the last snapshot that is recorded in the files that were read; 0 if there is none.
     private(set) var snapshotIndex: UInt64 = 0
     /// The member's current term, which an election may have raised above that of its last entry.
     private(set) var currentTerm: UInt64 = 0
@@ -66,7 +66,7 @@ struct EtcdLog {
     private var checksum: UInt32 = 0
     private var hasChecksum = false
 
-    /// The limit on buffered entry bytes; a database never lags this far behind its WAL.
+    /// The limit on buffered entry bytes; a database that lags further behind its WAL is refused.
     static let entryBytesMax = 1 << 30
     private var entryBytes = 0
 
@@ -153,7 +153,7 @@ struct EtcdLog {
         guard !hasRecord(bytes, after: offset + 8) else { return false }
         let padding = lengthField >> 63 == 1 ? lengthField >> 56 & 7 : 0
         guard size + padding <= UInt64(bytes.count - offset - 8) else {
-            // The file may be truncated; a file with preallocated space left would end in zeros.
+            // The record is torn only if the file was cut short. If the file ends in zeros, the length is corrupt.
             return bytes.suffix(sectorBytes).contains { $0 != 0 }
         }
         let end = offset + 8 + Int(size)

@@ -120,7 +120,8 @@ extension EtcdLoggedRequest.Change {
         case 1011: return .disable
         case 1100:
             var request: AuthUserAddRequest = try decoded()
-            // With neither a hash nor a password, the entry is from 3.4: later releases always log a hash.
+            // An entry with neither a hash nor a password is from 3.4 and sets the empty password: later releases
+            // always log a hash.
             request.hashedPassword =
                 request.options.noPassword
                 ? ""

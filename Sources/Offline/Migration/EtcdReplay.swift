@@ -55,7 +55,7 @@ package struct EtcdReplay {
                         + "entry \(index): entry \(expected) is missing. \(Self.advice)")
             }
             expected += 1
-            // Skip membership changes and no-ops: the new cluster has its own membership.
+            // Skip no-ops and membership changes: the new cluster's members are determined separately.
             guard entry.type == 0, !entry.data.isEmpty else { continue }
             do throws(EtcdRequestError) {
                 let request = try EtcdLoggedRequest(entry.data)

@@ -51,7 +51,7 @@ package final class EtcdStore {
                 default: continue
                 }
             }
-            // The output of the API v2 command "etcdctl backup" has no bucket of v3 keys.
+            // The output of the API v2 command "etcdctl backup" has no bucket `key`, so a consistent index is enough.
             guard hasKeys || index > 0 else {
                 throw .unrecognizedFormat(reason: "a bbolt file without the bucket \"key\"")
             }

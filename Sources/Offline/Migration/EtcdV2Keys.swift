@@ -71,7 +71,7 @@ package struct EtcdV2Keys {
     /// The last timestamp in the WAL before the first step, in Unix nanoseconds; 0 if there is none.
     private var time: Int64 = 0
 
-    /// Limits per transaction: it must fit into one log entry even if its last step writes ten times its value's size.
+    /// Limits that let a transaction fit into one log entry, even if its last step writes ten times its value's size.
     private static let stepsPerBatch = 4000
     private static let bytesPerBatch = 4 << 20
 

@@ -97,8 +97,8 @@ struct EtcdV2Request: WireDecodable, Equatable {
 
     /// A lower bound on the time of the request, in Unix nanoseconds: the start time of the member that received it.
     ///
-    /// Writes have no timestamp. `id` has only the low 40 bits, so this picks the last matching time before
-    /// `expiration`.
+    /// Writes have no timestamp. `id` holds only the low 40 bits of the start time, so this picks the last time before
+    /// `expiration` that has those bits.
     var earliestTime: Int64 {
         let milliseconds = expiration / 1_000_000
         let age = (milliseconds - Int64(id >> 8 & Self.clockMask)) & Int64(Self.clockMask)

@@ -171,7 +171,7 @@ package struct MigrationFiles: Sendable {
 
     /// Builds the store from an image and writes this member's identity.
     ///
-    /// - Parameter termMin: this member's own term under etcd; Raft raises the other members to it.
+    /// - Parameter termMin: this member's own term under etcd; Raft then raises any lower term of other members to it.
     package func install(
         _ image: MigrationImage, identity: Identity, termMin: UInt64, seed: UInt64
     ) throws(CommandError) {
@@ -206,7 +206,7 @@ package struct MigrationFiles: Sendable {
 
     private var v2CheckedPath: String { "\(path)/member.v2" }
 
-    /// Whether etcd's files were set aside and have not yet been checked for unmigrated API v2 keys.
+    /// Whether a migration in layout 1 left etcd's files in `keptPath`, and they are not yet checked for API v2 keys.
     func needsV2Check() throws(StorageError) -> Bool {
         try onDisk { () throws(DiskError) in
             guard try disk.exists("\(keptPath)/snap/db") else { return false }
