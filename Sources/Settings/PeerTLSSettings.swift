@@ -18,7 +18,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     package var autoTLS = false
     /// Whether the peer's certificate is verified on outgoing connections.
     ///
-    /// As in etcd, it is not with `--peer-auto-tls`: the peers' self-signed certificates cannot be verified.
+    /// False if `--peer-auto-tls` is in effect, as in etcd: the peers' self-signed certificates cannot be verified.
     package var verifiesServers = true
     /// `--peer-client-cert-file` and its key; see ``outgoingCertFile``.
     package var clientCertFile = ""
@@ -116,16 +116,15 @@ package struct PeerTLSSettings: Equatable, Sendable {
         }
     }
 
-    /// Turns off `clientCertAuth` if there is no CA and no certificate; etcd requests none with `--peer-auto-tls`
-    /// either.
+    /// Turns off `clientCertAuth` if neither a CA nor a certificate is set, as etcd does with `--peer-auto-tls`.
     mutating func dropIneffective() {
         if trustedCAFile.isEmpty, !isComplete { clientCertAuth = false }
     }
 
     /// The flag that lets any certificate from the CA impersonate any member; nil if no such flag is in effect.
     ///
-    /// This mirrors `PeerTLSConfiguration` in Transport, which skips the host check if a separate client certificate is
-    /// used or SAN verification is off. If an allowlist of names is set, only that list is checked.
+    /// This mirrors `PeerTLSConfiguration.namesMembers` in Transport: with either flag, a peer's certificate is not
+    /// matched against its peer URL. With an allowlist of names the result is nil, as the list limits who connects.
     private var flagAllowingImpersonation: String? {
         guard !isShared, !trustedCAFile.isEmpty, allowedCommonNames.isEmpty,
             allowedHostnames.isEmpty

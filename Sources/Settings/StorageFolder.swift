@@ -43,7 +43,7 @@ package struct StorageFolder: Equatable, Sendable {
     private(set) var newAddress: String?
     /// The keys of tuning.yaml.
     private(set) var tuning: [String] = []
-    /// Whether an earlier release wrote IPv6 addresses without quotes, which no other program can parse.
+    /// Whether the files have IPv6 addresses without quotes, which is invalid YAML that an earlier release wrote.
     package var hasUnquotedAddresses = false
 
     package init() {}

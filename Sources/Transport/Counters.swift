@@ -1,14 +1,14 @@
 // Counters.swift: the transport's counters for the metrics endpoint.
 // Belongs here: sums over all connections of a registry. Never here: metric names (Server).
-// Relaxed atomics: touched once per read and once per flush, not once per call.
+// The counters are relaxed atomics. HTTP/2 updates them once per read and once per flush, not once per call.
 
 import Synchronization
 
 /// A copy of the counters at one moment.
 public struct TransportCounts: Equatable, Sendable {
-    /// Bytes read from sockets.
+    /// Bytes received, not counting TLS overhead; for HTTP/1.1 and WebSockets, only the payload counts.
     public var bytesReceived: UInt64 = 0
-    /// Bytes written to sockets.
+    /// Bytes sent, counted like `bytesReceived`.
     public var bytesSent: UInt64 = 0
     /// Bytes of request messages.
     public var messageBytesReceived: UInt64 = 0

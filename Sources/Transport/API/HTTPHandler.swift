@@ -43,9 +43,9 @@ public struct HTTPResponse: Sendable {
 
 /// Handles the HTTP requests of all connections of one event loop.
 ///
-/// Each request is first offered to `open` for a streamed response, and goes to `handle` if `open` declines. The
-/// callback order for one `HTTPStream` is `open`, then `received` (WebSocket only) and `drained` any number of times,
-/// possibly `stopping`, then `closed` unless the handler has already ended the stream.
+/// Each request is first offered to `open` for a streamed response, and goes to `handle` if `open` declines. After
+/// `open`, an `HTTPStream` may get `received` (WebSocket only), `drained`, `halfClosed` and `stopping`. Its last
+/// callback is `closed`, unless the handler has already ended the stream.
 public protocol HTTPHandler: AnyObject {
     /// Handles one request; `respond` must be called exactly once, at any time and from any thread.
     func handle(_ request: HTTPRequest, respond: @escaping @Sendable (HTTPResponse) -> Void)
@@ -65,7 +65,7 @@ public protocol HTTPHandler: AnyObject {
     func drained(_ stream: HTTPStream)
     /// The listener is draining, so an unbounded response must end now.
     func stopping(_ stream: HTTPStream)
-    /// The client has disconnected.
+    /// The client or Transport has closed the stream or its connection.
     func closed(_ stream: HTTPStream)
 }
 

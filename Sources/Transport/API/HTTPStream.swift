@@ -6,7 +6,7 @@
 ///
 /// A stream is confined to its connection's event loop. Writes after the stream has ended are ignored.
 public final class HTTPStream: @unchecked Sendable {
-    // Guarded by the connection's event loop, which every sink checks.
+    // Guarded by the connection's event loop.
 
     /// Whether the stream is a WebSocket, which carries messages in both directions.
     public let isWebSocket: Bool

@@ -16,10 +16,9 @@ public enum CancelReason: Sendable {
 
 /// Handles the gRPC calls of all connections of one event loop.
 ///
-/// Order of calls for one `RPCCall`: `start`, then `received` any number of times, then
-/// `halfClosed` (not for unary methods), then nothing; `canceled` may come at any time between
-/// `start` and `RPCCall.finish`, and is the last one. A method with one request message gets
-/// `start` only when that message is complete.
+/// The input of one `RPCCall` arrives in this order: `start`, `received` any number of times, then `halfClosed` (not
+/// for unary methods). `canceled` may come at any time between `start` and `RPCCall.finish`; only `finished` can follow
+/// it. A method with one request message gets `start` only when that message is complete.
 public protocol RPCHandler: AnyObject {
     /// A call arrived.
     func start(_ call: RPCCall)
@@ -29,7 +28,8 @@ public protocol RPCHandler: AnyObject {
     func received(_ call: RPCCall, _ message: [UInt8])
     /// The status for a call whose deadline passes after `start`; before `start` it is always DeadlineExceeded.
     ///
-    /// Some clients retry a call that fails with DeadlineExceeded before their own clock reaches the deadline.
+    /// Some clients retry after DeadlineExceeded if their own clock shows time left, so a call that must not run twice
+    /// needs another status.
     func deadlineStatus(of call: RPCCall) -> RPCStatus
     /// The handler or Transport has set the call's final status; only called after `start`.
     func finished(_ call: RPCCall, _ code: GRPCCode)

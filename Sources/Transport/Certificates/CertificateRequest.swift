@@ -11,7 +11,7 @@ package struct CertificateRequest {
         case ca
         /// Serve TLS under these host names, and connect to other members.
         case member(hosts: [String])
-        /// Connect to members; the certificate names no host, so it cannot impersonate a member.
+        /// Connect to members; the certificate names no host, so it matches no member's peer URL.
         case client
     }
 

@@ -117,7 +117,7 @@ final class ClientSocket {
 
     /// - Parameters:
     ///   - name: the ALPN protocol name.
-    ///   - proxy: an HTTP proxy; with TLS it opens a tunnel, and sees only the destination.
+    ///   - proxy: an HTTP proxy; if `target` uses TLS, the proxy opens a tunnel and sees only the destination.
     init(
         to target: ClientTarget, speaking name: String = "h2", through proxy: ClientTarget? = nil
     ) throws(ClientError) {

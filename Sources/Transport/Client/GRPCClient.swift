@@ -11,7 +11,7 @@ public final class GRPCClient {
     private static let windowBytes: Int32 = 8 << 20
     private static let messageBytesMax = 64 << 20
     private static let readBytes = 256 << 10
-    /// The server is considered dead after this many consecutive read timeouts, despite a ping after each.
+    /// The server is considered dead after this many consecutive read timeouts; it is pinged between them.
     private static let readTimeoutsMax = 3
 
     /// One HTTP/2 stream.

@@ -1,6 +1,6 @@
 // Gzip.swift: gzip compression and decompression of gRPC messages.
 // Belongs here: zlib calls. Never here: when to compress, or the status for a corrupt message (HTTP2/).
-// Source: gRPC over HTTP/2, "Message-Encoding"; RFC 1952. Error texts match Go's, which etcd's clients expect.
+// Source: gRPC over HTTP/2, "Message-Encoding"; RFC 1952. Truncated input gets Go's error text, "unexpected EOF".
 
 internal import CZlib
 

@@ -1,6 +1,7 @@
 // MessageReader.swift: splits the bytes of a gRPC stream into messages.
 // Belongs here: the 5-byte prefix and the message body. Never here: the status for a malformed message (HTTP2/).
-// Source: gRPC over HTTP/2, "Length-Prefixed-Message". Invariant: memory grows only with bytes that have arrived.
+// Source: gRPC over HTTP/2, "Length-Prefixed-Message". Invariant: beyond a small initial reservation, memory grows only
+// with bytes that have arrived.
 
 package struct MessageReader {
     package enum Outcome: Equatable {

@@ -1,6 +1,6 @@
 // RequestHeaders.swift: parses the fields that the server needs from one block of request headers.
 // Belongs here: matching header names as bytes. Never here: the response to invalid headers (HTTP2/).
-// A valid call of a known method allocates no strings, except for the metadata values that services read.
+// A typical call of a known method allocates no strings, except for the metadata values that services read.
 // Source: gRPC over HTTP/2, "Requests"; Rules.md G10, G11.
 
 internal import Calls

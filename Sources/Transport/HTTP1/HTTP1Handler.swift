@@ -160,7 +160,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A follow-up to an earlier parser error, which has its own response.
+        // Ignore this error: it follows an earlier parser error, which gets its own response.
         if error is ByteToMessageDecoderError { return }
         guard let fault = error as? HTTPParserError else {
             loop.reportFailure(
@@ -218,7 +218,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
 
-    /// Processes the next pipelined request in a separate task, because the channel is still inside its write.
+    /// Processes the next pipelined request in a new task, because the channel may still be inside the previous write.
     private func processQueued() {
         loop.eventLoop.execute { [self] in
             while isReady, let next = queued.popFirst() {

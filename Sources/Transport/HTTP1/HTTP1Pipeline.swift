@@ -18,7 +18,7 @@ struct HTTP1Pipeline: Sendable {
         // Forward the bytes after an upgrade request: they are the first WebSocket frames.
         let decoder = HTTPRequestDecoder(
             leftOverBytesStrategy: .forwardBytes, limitConfiguration: parserLimits)
-        // The parser fails above this buffer size, which closes the connection.
+        // If the parser has to buffer more than this, it fails and the connection is closed.
         let parser = ByteToMessageHandler(decoder, maximumBufferSize: Limits.unparsedBytesMax)
         let intake = RequestIntake(loop: loop, peer: peer)
         let handler = HTTP1Handler(
@@ -62,7 +62,7 @@ struct HTTPUpgrade {
         return headers
     }
 
-    /// Installs the WebSocket handlers after the handshake is written; NIO's own would buffer a frame without limit.
+    /// Installs the WebSocket handlers after the handshake is written; NIO's own would not account for partial frames.
     func finish(
         _ request: HTTPRequest, from previous: HTTP1Handler, on channel: any Channel
     ) throws {

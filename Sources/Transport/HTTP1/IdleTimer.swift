@@ -3,7 +3,7 @@
 
 import NIOCore
 
-/// A timer that reschedules itself only when it fires, so extending the deadline is free; confined to its event loop.
+/// A timer whose deadline can be extended without rescheduling its task; confined to its event loop.
 final class IdleTimer {
     private let loop: LoopContext
     private var deadline = Int64.max

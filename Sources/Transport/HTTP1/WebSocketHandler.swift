@@ -38,7 +38,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     private var stream: HTTPStream?
     private let account: WriteAccount
     private var isReadWanted = false
-    /// False while the handler has paused receiving.
+    /// False between `HTTPStream.pauseReceiving` and `resumeReceiving`.
     private var isReading = true
     private var isClosing = false
     /// Whether a fragmented outgoing message is in progress.
@@ -56,7 +56,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         self.context = context
         let stream = HTTPStream(sink: self, isWebSocket: true)
         self.stream = stream
-        // Deferred so that the upgrade response is written first.
+        // Deferred, because `HTTPUpgrade.finish` is still replacing the pipeline's handlers.
         loop.eventLoop.execute { [self] in
             guard self.context != nil else { return }
             if !loop.http.open(request, stream) { abort() }
