@@ -7,7 +7,7 @@ enum TextTable {
     /// Columns are not truncated below this width.
     private static let widthMin = 12
 
-    /// One line for each row; a row may have fewer cells than the first, and its last one then spans the rest.
+    /// Returns one line per row; if a row has fewer cells than the first row, its last cell spans the other columns.
     ///
     /// - Parameter widthMax: the widest columns are shortened until the lines fit.
     static func lines(_ rows: [[String]], widthMax: Int = .max) -> [String] {

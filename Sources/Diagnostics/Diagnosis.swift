@@ -79,7 +79,7 @@ package struct Diagnosis {
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings
-        // Report logged errors only if no degradation or critical finding could explain them.
+        // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) {
             let isBackupFailing = survey.reporting.contains {
                 $0.report.has(.backupFailing) || $0.report.has(.uploadFailing)

@@ -19,7 +19,7 @@ package struct MemberReport: FieldMessage {
 
     package var id: UInt64 = 0
     package var clusterID: UInt64 = 0
-    /// A digest of the cluster's incarnation, which is not exposed because members use it as a credential.
+    /// A digest of the cluster's incarnation; the incarnation itself is secret, because members use it as a credential.
     package var incarnationDigest: UInt64 = 0
     package var release = ""
     /// The member's clock, in milliseconds since 1970.
@@ -54,6 +54,8 @@ package struct MemberReport: FieldMessage {
     package var leaderChanges: [LeaderChange] = []
     package var backupIntervalSeconds: Int64 = 0
     /// The time of the newest scheduled backup, or of the newest snapshot that a client fetched.
+    ///
+    /// With an archive but no scheduled backups, it is the time at which the archive last had all changes.
     package var lastBackup: Int64 = 0
     package var desiredSize: Int64 = 0
     package var heartbeatMilliseconds: Int64 = 0

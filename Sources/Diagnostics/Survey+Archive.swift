@@ -11,7 +11,7 @@ extension Survey {
 
     private var archiveLag: Finding? {
         let lagging = reporting.filter { $0.report.has(.archiveLags) }
-        // Members that cannot reach the writer do not know what it has archived.
+        // Trust only a member that follows the leader or knows the writer; others cannot tell what is archived.
         guard
             let report =
                 (lagging.first {

@@ -200,7 +200,7 @@ extension Survey {
     private typealias Reporter = (name: String, report: MemberReport)
 
     private func brokenLink(_ one: Reporter, _ other: Reporter) -> Finding? {
-        // The metrics of etcd and older releases do not say why a link is down, or whether it has been tried.
+        // Skip partial reports: their metrics do not say why a link is down, or whether it has been tried.
         let directions = [(one, other), (other, one)].filter { !$0.0.report.has(.partial) }
             .compactMap { from, to in
                 from.report.link(to: to.report.id).map { (from: from.name, to: to.name, link: $0) }

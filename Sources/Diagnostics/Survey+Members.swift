@@ -32,7 +32,7 @@ extension Survey {
         let broken = links(to: member).filter { $0.link.disconnects >= Self.disconnectsMax }
         guard !broken.isEmpty else { return nil }
         let uptime = Units.duration(seconds: Double(max(2, report.uptimeSeconds)))
-        // A restart resets a member's own disconnect counts, which distinguishes it from a bad network.
+        // A restart resets the member's own disconnect counts, whereas a bad network raises them too.
         let hasRestarted =
             report.uptimeSeconds < 300
             && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }

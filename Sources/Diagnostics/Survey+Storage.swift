@@ -4,7 +4,7 @@
 internal import Formatting
 
 extension Survey {
-    /// Five times what the hardware requirements allow for the slowest fsyncs.
+    /// Five times the p99 fsync latency that the hardware requirements allow.
     private static let slowFsyncMicroseconds: Int64 = 50_000
     private static let diskWaitMillisecondsMax: Int64 = 1000
     /// The same fraction of the quota at which the member logs a warning.
@@ -106,7 +106,7 @@ extension Survey {
         let isLarge =
             revisions >= Self.uncompactedRevisionsMax
             || revisions >= 1000 && fullest?.share ?? 0 >= 0.5
-        // Members remember the time of a compaction only until they restart.
+        // A member forgets the time of the last compaction when it restarts, so take the latest that any reports.
         let last = reporting.map(\.report.lastCompaction).max() ?? 0
         let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
         guard isLarge, report.compactedRevision == 0 || age > 3600 else { return nil }
@@ -142,7 +142,7 @@ extension Survey {
         let newest =
             last > 0
             ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
-        // Only the leader's failure counts: a former leader does not retry, so its failure flag never clears.
+        // Only the leader's failure counts: by default a former leader does not retry, so its flag stays set.
         if report.has(.backupFailing) || report.has(.uploadFailing) {
             return Finding(
                 .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],

@@ -129,7 +129,7 @@ package struct Survey {
         let isUnresponsive = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
         return reporting.contains { _, report in
             guard let link = report.link(to: member.row.id) else { return false }
-            // The metrics of etcd count a frozen peer as active.
+            // etcd's metrics count a frozen peer as active, so ignore them if the peer's client URL timed out.
             return link.isConnected && !link.sendsReports
                 && !(isUnresponsive && report.has(.partial))
         }

@@ -88,8 +88,8 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case passwordContainsNUL = "bcrypt: a password must not hold a NUL"
     /// The password hashing queue is full, or this member is stalled; the request had no effect.
     ///
-    /// The Go client retries Authenticate only after this exact message (clientv3, isSafeRetryMutableRPC); another code
-    /// would close its watches permanently.
+    /// The Go client recognizes this exact message and retries Authenticate (clientv3, isSafeRetryMutableRPC). After an
+    /// error such as "no leader", it would abandon its watches.
     case tooManyPasswords = "there is no connection available"
     /// A client-supplied password hash is malformed.
     case invalidPasswordHash = "auth: hashedPassword must be the base64 of a bcrypt hash"
@@ -123,7 +123,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case corrupt = "etcdserver: corrupt cluster"
     case canceled = "etcdserver: request canceled"
     case deadlineExceeded = "etcdserver: context deadline exceeded"
-    /// A proposal timed out while no leader was known (rule G8); `deadlineExceeded` without the "etcdserver" prefix.
+    /// The client's deadline expired, or a proposal timed out while no leader was known (rule G8).
     case contextDeadlineExceeded = "context deadline exceeded"
 
     /// The gRPC code on the wire.
@@ -204,7 +204,7 @@ extension WireError {
         status(prefix: "grpc: failed to unmarshal the received message: ")
     }
 
-    /// Builds the status; a transaction over the decoder's item limit also exceeds max-txn-ops, and gets that error.
+    /// Builds the status; a transaction over the decoder's item limit gets the same error as one over max-txn-ops.
     private func status(prefix: String) -> RPCStatus {
         if case .tooManyItems = self { return EtcdError.tooManyOperations.status }
         return RPCStatus(.internal, prefix + description)

@@ -49,7 +49,7 @@ package struct KeyRanges: Equatable {
 
     /// Whether every key of a request's range is in the set.
     ///
-    /// An empty range still requires its start key, so an unauthorized caller learns nothing from it.
+    /// An empty range is covered only if its start key is, so an unauthorized caller learns nothing from it.
     package func covers(_ bounds: KeyBounds) -> Bool {
         guard let range = last(notAfter: bounds.start), range.contains(bounds.start) else {
             return false

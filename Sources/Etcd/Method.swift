@@ -100,7 +100,7 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
-    /// The size limit for requests that carry no keys, values or user names; nil for all other methods.
+    /// The size limit for cluster and maintenance requests, which carry no keys or values; nil for all other methods.
     ///
     /// Once parsed, the URLs or version string in such a request can take 40 times their encoded size.
     package var requestBytesMax: Int? {

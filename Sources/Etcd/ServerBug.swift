@@ -171,7 +171,7 @@
         case archivesUncommitted
         /// A new leader continues the archive at its own position, without the entries in between.
         case archiveResumeSkips
-        /// A base of the archive counts as complete before the entries that were committed during its copy.
+        /// A base of the archive records its start as its end, ignoring the entries committed while it was copied.
         case baseEndsAtItsStart
         /// The archive's retention also removes the log that its oldest base needs.
         case retentionBreaksChain

@@ -65,7 +65,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     package var index: UInt64 = 0
     /// When the archive was last found to have changes that the cluster lacks; 0 for never.
     package var rollbackSecond: Int64 = 0
-    /// Whether any member has written its own chain; from then on, at least one member is expected to.
+    /// Whether a member has registered a chain of its own; if so, at least one member is expected to keep writing one.
     package var hasMemberChains = false
 
     package static var empty: Self { Self() }

@@ -103,9 +103,9 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
     package var isCurrent = false
     /// The ordinal of the StatefulSet's first pod, plus one; 0 if the sender does not know it.
     package var firstOrdinalPlusOne: Int64 = 0
-    /// A member to remove instead, because it is down and the size is about to shrink; 0 for none.
+    /// A member that is down, to be removed before the cluster shrinks; 0 for none.
     ///
-    /// The response is then that of MemberRemove. Older releases ignore this field.
+    /// If set, the request changes no size, and the response is that of MemberRemove. Older releases ignore this field.
     package var removedID: UInt64 = 0
 
     package static var empty: Self { Self() }

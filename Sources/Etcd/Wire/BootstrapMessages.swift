@@ -24,9 +24,9 @@ package struct BootstrapResponse: FieldMessage, Hashable {
     package var isRemoved = false
     /// Whether the responder is still bootstrapping and has no confirmed cluster state.
     package var isBootstrapping = false
-    /// Whether the bootstrapping responder has voted and may hold the initial tables, but not know if they committed.
+    /// Whether the responder has seen a term but applied nothing, so it cannot know if the bootstrap completed.
     package var isUndecided = false
-    /// Whether the requester's ID has voted for, accepted entries from, or led the responder since that started.
+    /// Whether the responder, since it started, has seen the requester's ID vote, accept entries or lead.
     package var hasParticipated = false
     /// Whether the list may be outdated because the responder is not an established leader; older releases never set
     /// it.

@@ -4,7 +4,7 @@
 
 /// An encoder that inserts all length prefixes in one final pass, avoiding a copy per nesting level.
 package struct DeferredLengths {
-    /// The encoded bytes without length prefixes; insert only after the start of the innermost open message.
+    /// The encoded bytes without length prefixes; never insert bytes before a position that `prefixes` records.
     package var content: ProtoWriter
     /// The position and value of each message's length prefix, in the order in which the messages were opened.
     private var prefixes: [(position: Int, length: Int)] = []

@@ -5,7 +5,7 @@
 package struct FormatRequest: FieldMessage, Hashable {
     /// The requested version; 0 only queries the format.
     ///
-    /// There is no field 1: a leader of 0.5.0 or earlier reads a forwarded request as the revocation of lease 0.
+    /// Field 1 is unused, so a leader of 0.5.0 or earlier decodes a forwarded request as a revocation of lease 0.
     package var version: UInt64 = 0
 
     package static var empty: Self { Self() }
