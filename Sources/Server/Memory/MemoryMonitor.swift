@@ -19,7 +19,7 @@ final class MemoryMonitor: @unchecked Sendable {
     private let status: SharedStatus
     private let stopping = StopSignal()
     private var thread: SystemThread?
-    /// Memory that the page table and leases use beyond their share, charged to the clients' share.
+    /// The memory of leases, and what the page table uses beyond its share; both are charged to the clients' share.
     private let overflow: MemoryCharge
     private let tooSmall: RateLimitedWarning
     private var lastRelease = MonotonicClock.now

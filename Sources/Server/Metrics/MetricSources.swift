@@ -21,7 +21,7 @@ extension MVCCMetrics {
 }
 
 extension ServerMetrics {
-    /// Sets the quota gauge, to -1 if there is no quota, as in etcd, whose alert rule divides by this value.
+    /// Sets the quota gauge; no quota is -1, as in etcd, and not 0, because etcd's alert rule divides by this value.
     func setQuota(_ bytes: Int64?) {
         quotaBytes.set(bytes ?? -1)
     }

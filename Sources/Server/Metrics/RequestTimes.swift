@@ -4,7 +4,7 @@
 
 internal import Member
 
-/// The latencies of all calls that read keys or that the cluster commits; thread-safe.
+/// The latencies of the calls that etcd measures, as listed in `kind(of:)`; thread-safe.
 struct RequestTimes: Sendable {
     private typealias Pair = (failures: Histogram, successes: Histogram)
 

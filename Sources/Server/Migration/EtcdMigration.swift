@@ -100,7 +100,7 @@ struct EtcdMigration {
             try report(member.v2Outcome)
             return image
         }
-        // Otherwise the next start would try to backfill the v2 keys.
+        // Without this marker, the next start would try to backfill the v2 keys.
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.markV2Checked()
         }

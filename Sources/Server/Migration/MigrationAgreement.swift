@@ -87,7 +87,7 @@ struct MigrationAgreement {
         let tls = try loadedTLS()
         var known = members
         if let image = state.image {
-            // Members that only the image lists may have bootstrapped the cluster since, and then no longer poll.
+            // Also poll members that only the image lists: once they have bootstrapped, they no longer poll this one.
             known += try files.members(of: image).filter { row in
                 !members.contains { $0.id == row.id }
             }
@@ -115,9 +115,9 @@ struct MigrationAgreement {
         if let image = state.image, image.digest == state.finalDigest {
             try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
         } else {
-            // The cluster was bootstrapped without this member, but has every entry that it acknowledged. Its term is
-            // not persisted: a log with a term would let it vote and campaign without data. etcd reports only the terms
-            // of applied entries to clients, and the cluster has those entries.
+            // The cluster was bootstrapped without this member, but has every entry that this member acknowledged.
+            // `termMin` is not persisted, because a log with a term would let this member vote and campaign without
+            // data. Clients do not notice: etcd showed them only the terms of applied entries, which the cluster has.
             try files.join(identity, members: members)
         }
     }

@@ -221,7 +221,7 @@ final class MigrationSession: @unchecked Sendable {
             return files.chunk(
                 of: .with { $0.digest = request.digest }, at: request.offset)
         case .bootstrapRequest, .participantRequest:
-            // Nodes of k8s-dqlite never bootstrap a cluster together.
+            // Only a migration from etcd needs these, because new k8s-dqlite nodes never bootstrap a cluster together.
             guard case .etcd = origin else { return nil }
             monitor.lock()
             let waiting = MigratingMember(identity: identity, members: members)

@@ -1,6 +1,6 @@
 // NodeLoops.swift: event loops that are created before their node, so that they can serve liveness probes early.
 // Belongs here: the threads, and when the probe ports open. Never here: the responses (HTTP/Endpoints.swift).
-// Otherwise a kubelet would kill a member that is waiting for a majority, a discovery service or a slow disk.
+// Why: without probes, a kubelet would kill a member that waits for a majority, a discovery service or a slow disk.
 
 internal import Member
 internal import Logging
@@ -8,7 +8,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Settings
 
-/// The client event loops and the ports of `--listen-metrics-urls`; a single node later takes ownership of both.
+/// The client event loops and the ports of `--listen-metrics-urls`; one `ServerNode` later takes ownership of both.
 final class NodeLoops {
     let group: MultiThreadedEventLoopGroup
     let set: LoopSet

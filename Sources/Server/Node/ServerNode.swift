@@ -21,7 +21,7 @@ typealias Configuration = Settings.Configuration
 
 /// Why a node stops without a signal.
 enum NodeExitReason: Sendable {
-    /// The store failed, or a port cannot be opened.
+    /// The store failed, a port cannot be opened, or peers have shown that this member must not serve.
     case failed
     /// This member was removed from its cluster.
     case removed

@@ -14,7 +14,7 @@ struct HeartbeatRoute {
     private static let bytesPerMillisecond: UInt64 = 50
     /// A backlog up to this size is harmless: it drains in 160 ms at the assumed rate.
     private static let bytesIgnored: UInt64 = 8 << 10
-    /// The leader's flow control window, which bounds the real backlog.
+    /// The maximum of the leader's flow control window, which bounds the real backlog.
     private static let bytesInFlightMax: UInt64 = 16 << 20
     /// The minimum interval between duplicated heartbeats, because each one wakes the peer.
     private static let intervalMillisecondsMin: UInt64 = 50

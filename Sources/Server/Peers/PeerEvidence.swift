@@ -18,7 +18,7 @@ final class PeerEvidence: Sendable {
     private let ended: @Sendable (NodeExitReason) -> Void
     private let superseded = StopSignal()
 
-    /// Twice the maximum interval between a peer's connection attempts (`PeerLimits.startingBackoffMaxNanoseconds`).
+    /// Twice the longest pause before a peer redials a starting member (`PeerLimits.startingBackoffMaxNanoseconds`).
     private static let waitNanoseconds: UInt64 = 400_000_000
 
     init(

@@ -23,7 +23,7 @@ extension PeerNetwork {
         }
     }
 
-    /// Rechecks the hellos of connected peers that are not in this member's member table.
+    /// Rechecks the hellos of connected peers that were admitted with an ID or URL that the member table lacks.
     ///
     /// A hello that arrived just before this member became leader did not count as evidence, and is not sent again.
     func examineAgain() {

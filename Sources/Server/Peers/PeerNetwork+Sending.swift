@@ -33,7 +33,9 @@ extension PeerNetwork {
         return false
     }
 
-    /// Sends responses to forwarded requests; they are lost only if the connection closes, which the peer notices.
+    /// Sends responses to forwarded requests; if the queue is full, large ones are replaced with an error.
+    ///
+    /// A response is lost only if the connection closes, which the peer notices.
     func sendResponses(
         _ responses: [ForwardedResponse], on connection: PeerConnection, _ counts: PeerCounts?
     ) {

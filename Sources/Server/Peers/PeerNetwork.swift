@@ -206,9 +206,9 @@ final class PeerNetwork: @unchecked Sendable {
         return found
     }
 
-    /// Forces unreachable peers that connected from a URL outside the member table to reconnect.
+    /// Closes the incoming log connection of each peer that advertises an unknown URL and cannot be dialed.
     ///
-    /// They may be needed to elect a leader, and the log positions in their original hellos are stale by now.
+    /// Such a peer may be needed to elect a leader. It reconnects with a new hello, which has its current log position.
     func lostLeader() {
         loop.preconditionInEventLoop()
         let reached = links.filter { $0.log.isConnected }.map(\.member)
@@ -267,7 +267,7 @@ final class PeerNetwork: @unchecked Sendable {
         let found = links.first { $0.member == traffic.member.rawValue }
         found?.log.connection?.flush()
         found?.forward.connection?.flush()
-        // Flush incoming connections too: a peer that receives nothing on them closes them and presumes a failure.
+        // Flush incoming connections too, to send their pings; without pings the peer would presume a failure.
         for connection in accepted where connection.peer == traffic.member { connection.flush() }
     }
 
@@ -280,7 +280,7 @@ final class PeerNetwork: @unchecked Sendable {
     )
         -> Bool
     {
-        // An unreachable member counts as an attempt, so that the next attempt goes to another member.
+        // A member that is not in the directory counts as tried, so that the next attempt goes to another member.
         guard let row = directory.reachable.first(where: { $0.member == member }) else {
             return true
         }

@@ -50,7 +50,7 @@ struct PeerProbe {
 
     /// Records a probe response; ignores a malformed one.
     ///
-    /// - Returns: by how many nanoseconds the member's clock is ahead, if that is known within half a second.
+    /// - Returns: by how many nanoseconds the member's clock is ahead; nil if the error could reach half a second.
     @discardableResult
     mutating func handleResponse(
         _ response: [UInt8], now: UInt64 = MonotonicClock.nanoseconds,
