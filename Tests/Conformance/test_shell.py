@@ -82,8 +82,9 @@ def test_commands_from_a_pipe(server):
 def test_dump(server, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     address = f"127.0.0.1:{server.peer_port}"
+    (tmp_path / "k8s.store").write_text("the user's")
     assert shell(server, "k8s", f".dump {address} k8s") == "OK\n"
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["k8s", "k8s-wal"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["k8s", "k8s-wal", "k8s.store"]
     connection = sqlite3.connect(tmp_path / "k8s")
     connection.text_factory = bytes
     rows = connection.execute("SELECT name, created, value FROM kine").fetchall()

@@ -21,10 +21,18 @@ enum KineDump {
 
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
-        let (store, dump) = (name + ".store", name + OutputFile.unfinishedSuffix)
-        func clean() { for path in [store, dump] { unlink(path) } }
-        clean()
-        defer { clean() }
+        // A new directory holds the temporary files, so that none of them replaces a file of the user.
+        var template = Array("\(name).XXXXXX".utf8CString)
+        guard
+            let folder = template.withUnsafeMutableBufferPointer({
+                $0.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
+            })
+        else { throw .refused("\(name): \(String(cString: strerror(errno)))") }
+        let (store, dump) = (folder + "/store", folder + "/dump")
+        defer {
+            for path in [store, dump] { unlink(path) }
+            rmdir(folder)
+        }
         _ = try SnapshotSaveCommand.save(store, from: endpoints)
         // The dump contains all secrets of the store, and SQLite would create the file world-readable.
         guard close(creat(dump, 0o600)) == 0 else {
