@@ -135,15 +135,16 @@ extension Survey {
                 "The last upload of \($0.name) failed."
             }
         let repair =
-            "\"journalctl -u martlet -p err\" on the leader shows why. Check that --martlet-backup-dir is "
-            + "writable and has space, and the settings of the bucket."
+            "\"journalctl -u martlet -p err\" on the member that makes the backups shows why. Check that "
+            + "--martlet-backup-dir is writable and has space, and the settings of the bucket."
         let last = known.map(\.report.lastBackup).max() ?? 0
         let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
         let newest =
             last > 0
             ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
-        // Only the leader's failure counts: by default a former leader does not retry, so its flag stays set.
-        if report.has(.backupFailing) || report.has(.uploadFailing) {
+        // Ignore a former leader that no longer makes backups, because its last failure stays in its report.
+        let active = [report] + known.map(\.report).filter { $0.has(.backsUpAsFollower) }
+        if active.contains(where: { $0.has(.backupFailing) || $0.has(.uploadFailing) }) {
             return Finding(
                 .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],
                 fix: repair)

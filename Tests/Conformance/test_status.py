@@ -306,6 +306,20 @@ def test_backups(tmp_path):
         finding("no-backups", f"--endpoints={server.endpoint}", saying="Backups are failing")
 
 
+def test_failing_backups_of_a_follower_that_makes_its_own(tmp_path):
+    with Cluster(3, flags=(*STEADY, "--martlet-backup-from=member", "--martlet-backup-interval=1s"),
+                 start=False) as cluster:
+        for member in cluster.members:
+            member.flags.append(f"--martlet-backup-dir={tmp_path / member.name}")
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        follower = cluster.members[cluster.follower()]
+        wait_until(lambda: list((tmp_path / follower.name).glob("*.db")), "a backup")
+        (tmp_path / follower.name).rename(tmp_path / "moved")
+        (tmp_path / follower.name).write_text("")
+        finding("no-backups", f"--endpoints={cluster.endpoints}", saying=f"The last backup of {follower.name} failed")
+
+
 def test_settings_urls_and_members_that_do_not_fit(tmp_path):
     with backed_up(tmp_path, *STEADY) as cluster, Server() as other:
         flags = flags_of(cluster)

@@ -206,6 +206,7 @@ final class MemberObserver: Sendable {
         addArchive(to: &report)
         report.set(.backupFailing, if: state.backups.isFailing)
         report.set(.uploadFailing, if: state.uploads.isFailing)
+        report.set(.backsUpAsFollower, if: configuration.backup.source == .member)
         let refused = state.history.sample(secondsAgo: 60).refusedConnections
         report.set(.atConnectionLimit, if: metrics.network.connectionsRefused.value > refused)
     }
