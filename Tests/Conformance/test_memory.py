@@ -98,7 +98,8 @@ def test_a_response_is_charged_until_its_last_byte_is_sent(limited):
         request = framed(pb.RangeRequest(key=b"k").SerializeToString())
         calls = [channel.start("/etcdserverpb.KV/Range", request) for _ in range(200)]
         channel.pump(lambda: any(call.error for call in calls))
-        assert shortages(server, "response-queued") > 0
+        # A read waits if it was admitted before the memory ran short, and is refused if it arrives afterward.
+        assert shortages(server, "response-queued") + shortages(server, "request-refused") > 0
     wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
 
 
