@@ -280,12 +280,17 @@ struct BackupWriter {
     /// Selects the backups to remove from `names`, oldest first; `created` is nil before the new backup is made.
     ///
     /// Backups with future timestamps are removed first: they stem from a wrong clock and would outlive all others.
+    /// The highest revision always stays, because a member that lags behind writes newer files with older data.
     static func surplus(
         _ names: [BackupName], keep: Int, created: BackupName?, now: BackupName
-    ) -> ArraySlice<BackupName> {
+    ) -> [BackupName] {
         let others = names.filter { $0 != created }
         let ordered = others.filter { $0 > now } + others.filter { $0 <= now }
-        return ordered.dropLast(created == nil ? keep : keep - 1)
+        let oldest = ordered.dropLast(created == nil ? keep : keep - 1)
+        let furthest = (ordered + [created].compactMap { $0 }).reversed().max {
+            $0.revision < $1.revision
+        }
+        return oldest.filter { $0 != furthest }
     }
 
     private func withStorageErrors<Result>(

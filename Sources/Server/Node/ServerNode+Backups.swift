@@ -14,11 +14,13 @@ extension ServerNode {
         guard let backupMetrics = metrics.backup else { return nil }
         let uploader = try configuration.backup.makeUploader(
             backupMetrics, logger, partBytes: configuration.memoryBudget.uploadPartBytes)
+        let isWriter = designatedWriterCheck(configuration, identity, status)
+        // A member that is cut off or stalled would replace the cluster's backups with backups of old data.
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
             dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
             logger: logger,
-            isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
+            isDesignatedWriter: { isWriter() && status.leader != nil && !status.isStalled })
     }
 
     static func archive(

@@ -202,12 +202,26 @@ import Testing
         let (old, now) = ([made(100), made(200), made(300)], made(400))
         let future = [made(9_000_000), made(9_100_000)]
         func surplus(_ names: [BackupName], keep: Int) -> [BackupName] {
-            Array(BackupWriter.surplus(names, keep: keep, created: now, now: now))
+            BackupWriter.surplus(names, keep: keep, created: now, now: now)
         }
         #expect(surplus(old + [now], keep: 4) == [])
         #expect(surplus(old + [now], keep: 2) == Array(old[..<2]))
         #expect(surplus([now] + future, keep: 2) == Array(future[..<1]))
         #expect(surplus(old + [now] + future, keep: 3) == future + old[..<1])
         #expect(surplus([now] + future, keep: 1) == future)
+    }
+
+    @Test("backup: the backups of a member that lags behind do not replace the highest revision")
+    func laggingMember() {
+        let names = [(1, 12), (2, 12), (3, 2), (4, 2)].map { (second: Int64, revision: Int64) in
+            BackupName(
+                clusterID: 1, at: LogTimestamp(millisecondsSince1970: second * 1000),
+                revision: revision)
+        }
+        #expect(
+            BackupWriter.surplus(names, keep: 1, created: names[3], now: names[3]) == [
+                names[0], names[2],
+            ])
+        #expect(BackupWriter.surplus(names, keep: 2, created: nil, now: names[3]) == [names[0]])
     }
 }

@@ -1,0 +1,36 @@
+"""test_backup_shared.py: scheduled backups that several members write to one directory.
+
+Belongs here: `--martlet-backup-from=member`. Never here: the schedule and the files (test_restore.py).
+"""
+
+import time
+
+import pytest
+
+from cluster import Cluster, wait_until
+
+pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
+
+
+def sharing(folder):
+    return Cluster(3, flags=(f"--martlet-backup-dir={folder}", "--martlet-backup-from=member",
+                             "--martlet-backup-interval=1s", "--martlet-backup-keep=3"))
+
+
+def revisions(folder):
+    return {int(path.name.split("-")[3]) for path in folder.glob("martlet-*.db")}
+
+
+def test_a_stale_member_without_a_quorum_replaces_no_backup(tmp_path):
+    with sharing(tmp_path) as cluster:
+        stale, *others = cluster.members
+        stale.stop()
+        cluster.wait_agreed(others)
+        revision = cluster.client(others[0]).put(b"/a").header.revision
+        wait_until(lambda: revisions(tmp_path) == {revision}, "the backups of the write")
+        for member in others:
+            member.kill()
+        stale.start(wait=False)
+        wait_until(lambda: "waiting for the other members" in stale.log(), "the start")
+        time.sleep(3)
+        assert revisions(tmp_path) == {revision}
