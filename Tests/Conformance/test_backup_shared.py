@@ -34,3 +34,9 @@ def test_a_stale_member_without_a_quorum_replaces_no_backup(tmp_path):
         wait_until(lambda: "waiting for the other members" in stale.log(), "the start")
         time.sleep(3)
         assert revisions(tmp_path) == {revision}
+
+
+def test_members_that_back_up_in_the_same_second_report_no_failure(tmp_path):
+    with sharing(tmp_path) as cluster:
+        wait_until(lambda: sum(member.log().count("made a backup") for member in cluster.members) >= 5, "five backups")
+        assert not any("backup failed" in member.log() for member in cluster.members)

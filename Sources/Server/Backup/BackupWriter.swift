@@ -188,13 +188,25 @@ struct BackupWriter {
     /// The name for a backup made now.
     ///
     /// - Parameter revision: the backup's revision; nil for the current committed revision.
-    private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
+    func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
         let incarnation = try withStorageErrors { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.incarnation()
         }
         return BackupName(
             clusterID: identity.clusterID, at: .now(),
             revision: revision ?? pages.committedState.header.revision, incarnation: incarnation)
+    }
+
+    /// Whether the directory has a backup that is as recent as `name`, and not dated in the future.
+    func hasBackup(asRecentAs name: BackupName) -> Bool {
+        do throws(BackupError) {
+            let now = try currentName(revision: .max)
+            return try existing().contains {
+                (name...max(name, now)).contains($0) && $0.revision >= name.revision
+            }
+        } catch {
+            return false
+        }
     }
 
     /// The backups of this cluster, oldest first.
