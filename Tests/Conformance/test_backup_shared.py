@@ -3,8 +3,6 @@
 Belongs here: `--martlet-backup-from=member`. Never here: the schedule and the files (test_restore.py).
 """
 
-import time
-
 import pytest
 
 from cluster import Cluster, wait_until
@@ -31,8 +29,7 @@ def test_a_stale_member_without_a_quorum_replaces_no_backup(tmp_path):
         for member in others:
             member.kill()
         stale.start(wait=False)
-        wait_until(lambda: "waiting for the other members" in stale.log(), "the start")
-        time.sleep(3)
+        wait_until(lambda: "no quorum yet" in stale.log(), "five seconds without a quorum")
         assert revisions(tmp_path) == {revision}
 
 
