@@ -189,10 +189,8 @@ final class BackupScheduler: @unchecked Sendable {
         monitor.lock()
         isAborted = false
         monitor.unlock()
-        var planned: BackupName?
         do throws(BackupError) {
             try writer.prepare()
-            planned = try writer.currentName()
             // Remove surplus backups first, in case `keep` was lowered: the new backup may need their space.
             removeOld(created: nil)
             let report = try writer.write(onProgress: note)
@@ -211,12 +209,11 @@ final class BackupScheduler: @unchecked Sendable {
             removeOld(created: report.name)
             uploader?.note(report.name)
             return true
+        } catch .alreadyMade(let name) {
+            metrics.lastSeconds.set(LogTimestamp.now().millisecondsSince1970 / 1000)
+            uploader?.note(name)
+            return true
         } catch {
-            // A member that shares the directory has taken the name, in the same second and at the same revision.
-            if case .output = error, let planned, writer.hasBackup(asRecentAs: planned) {
-                metrics.lastSeconds.set(LogTimestamp.now().millisecondsSince1970 / 1000)
-                return true
-            }
             if !wasAborted { report(error) }
             return false
         }

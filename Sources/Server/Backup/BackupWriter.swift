@@ -16,6 +16,8 @@ enum BackupError: Error, CustomStringConvertible {
     case noSpace(directory: String, needed: UInt64, free: UInt64, foreign: Int)
     /// The pinned pages use too much memory, because the backup is too slow for the database's write rate.
     case tooSlow
+    /// A member that shares the directory has made this backup, in the same second and at the same revision.
+    case alreadyMade(BackupName)
     case stopped
 
     var description: String {
@@ -32,6 +34,7 @@ enum BackupError: Error, CustomStringConvertible {
             the backup was written too slowly for the database's write rate: check that the disk responds, raise \
             --martlet-backup-bytes-per-second or the memory limit, or use a faster disk
             """
+        case .alreadyMade(let name): "\(name.text) exists"
         case .stopped: "the member is stopping"
         }
     }
@@ -118,6 +121,7 @@ struct BackupWriter {
         }
         try checkSpace(for: source.totalBytes)
         let name = try currentName(revision: source.state.header.revision)
+        guard try !listed().contains(name) else { throw .alreadyMade(name) }
         let output = try withOutputErrors { () throws(CommandError) in
             try OutputFile(
                 "\(directory)/\(name.text)", disk: disk, unfinishedSuffix: unfinishedSuffix)
@@ -188,25 +192,13 @@ struct BackupWriter {
     /// The name for a backup made now.
     ///
     /// - Parameter revision: the backup's revision; nil for the current committed revision.
-    func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
+    private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
         let incarnation = try withStorageErrors { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.incarnation()
         }
         return BackupName(
             clusterID: identity.clusterID, at: .now(),
             revision: revision ?? pages.committedState.header.revision, incarnation: incarnation)
-    }
-
-    /// Whether the directory has a backup that is as recent as `name`, and not dated in the future.
-    func hasBackup(asRecentAs name: BackupName) -> Bool {
-        do throws(BackupError) {
-            let now = try currentName(revision: .max)
-            return try existing().contains {
-                (name...max(name, now)).contains($0) && $0.revision >= name.revision
-            }
-        } catch {
-            return false
-        }
     }
 
     /// The backups of this cluster, oldest first.
