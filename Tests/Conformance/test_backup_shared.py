@@ -10,9 +10,9 @@ from cluster import Cluster, wait_until
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 
 
-def sharing(folder):
+def sharing(folder, interval="1s"):
     return Cluster(3, flags=(f"--martlet-backup-dir={folder}", "--martlet-backup-from=member",
-                             "--martlet-backup-interval=1s", "--martlet-backup-keep=3"))
+                             f"--martlet-backup-interval={interval}", "--martlet-backup-keep=3"))
 
 
 def revisions(folder):
@@ -31,6 +31,16 @@ def test_a_stale_member_without_a_quorum_replaces_no_backup(tmp_path):
         stale.start(wait=False)
         wait_until(lambda: "no quorum yet" in stale.log(), "five seconds without a quorum")
         assert revisions(tmp_path) == {revision}
+
+
+def test_the_survivor_of_a_quorum_loss_backs_up_its_last_writes(tmp_path):
+    with sharing(tmp_path, interval="8s") as cluster:
+        survivor, *others = cluster.members
+        wait_until(lambda: revisions(tmp_path), "the first backup")
+        revision = cluster.client(survivor).put(b"/a").header.revision
+        for member in others:
+            member.kill()
+        wait_until(lambda: revision in revisions(tmp_path), "the backup of the write")
 
 
 def test_members_that_back_up_in_the_same_second_report_no_failure(tmp_path):

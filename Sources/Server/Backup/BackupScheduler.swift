@@ -22,6 +22,7 @@ final class BackupScheduler: @unchecked Sendable {
     private let metrics: BackupMetrics
     private let logger: Logger
     private let isDesignatedWriter: @Sendable () -> Bool
+    private let mayBeStale: @Sendable () -> Bool
     private let uploader: BackupUploader?
     private let stopping = StopSignal()
     private var thread: SystemThread?
@@ -56,11 +57,13 @@ final class BackupScheduler: @unchecked Sendable {
     ///   - dataDirectory: the member's data directory, which may share free space with the backups.
     ///   - disk: the disk for the backups.
     ///   - uploader: uploads the backups to a bucket; nil for no upload.
+    ///   - mayBeStale: whether this member is cut off from the leader, or cannot apply its entries.
     ///   - isDesignatedWriter: whether this member should make the next backup.
     init(
         settings: BackupSettings, identity: Identity, pages: PageStore, dataDirectory: String,
         disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
-        logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
+        logger: Logger, mayBeStale: @escaping @Sendable () -> Bool = { false },
+        isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         self.settings = settings
         writer = BackupWriter(
@@ -70,6 +73,7 @@ final class BackupScheduler: @unchecked Sendable {
         self.uploader = uploader
         self.metrics = metrics
         self.logger = logger
+        self.mayBeStale = mayBeStale
         self.isDesignatedWriter = isDesignatedWriter
     }
 
@@ -157,7 +161,8 @@ final class BackupScheduler: @unchecked Sendable {
         guard isWriter else { return }
         if let name = pendingUpload { uploader?.note(name) }
         pendingUpload = nil
-        if MonotonicClock.nanoseconds >= due {
+        // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
+        if MonotonicClock.nanoseconds >= due, !mayBeStale() || writer.isAheadOfBackups {
             let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
             due = MonotonicClock.nanoseconds + pause
         }

@@ -201,6 +201,16 @@ struct BackupWriter {
             revision: revision ?? pages.committedState.header.revision, incarnation: incarnation)
     }
 
+    /// Whether the store's revision is above that of every backup; true if the directory cannot be read.
+    var isAheadOfBackups: Bool {
+        do throws(BackupError) {
+            let revision = pages.committedState.header.revision
+            return try existing().allSatisfy { $0.revision < revision }
+        } catch {
+            return true
+        }
+    }
+
     /// The backups of this cluster, oldest first.
     func existing() throws(BackupError) -> [BackupName] {
         let current = try currentName()

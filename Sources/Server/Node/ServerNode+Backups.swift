@@ -14,13 +14,12 @@ extension ServerNode {
         guard let backupMetrics = metrics.backup else { return nil }
         let uploader = try configuration.backup.makeUploader(
             backupMetrics, logger, partBytes: configuration.memoryBudget.uploadPartBytes)
-        let isWriter = designatedWriterCheck(configuration, identity, status)
-        // A member that is cut off or stalled would replace the cluster's backups with backups of old data.
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
             dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
             logger: logger,
-            isDesignatedWriter: { isWriter() && status.leader != nil && !status.isStalled })
+            mayBeStale: { status.leader == nil || status.isStalled },
+            isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
     }
 
     static func archive(
