@@ -88,7 +88,7 @@ final class BackupUploader: Sendable {
             switch error {
             case .stopped: return true
             // The file was probably removed as surplus; the newer backup is uploaded instead.
-            case .file where newest.withLock({ $0 != name }): return true
+            case .file where newest.withLock({ $0 != name }) || noteSuccessor(of: name): return true
             case .connection, .file, .refused, .credentials: break
             }
             metrics.uploadFailures.increment()
@@ -100,6 +100,21 @@ final class BackupUploader: Sendable {
                 ])
             return false
         }
+    }
+
+    /// Schedules the newest backup in the directory if `name` is gone, as after the retention of another member.
+    private func noteSuccessor(of name: BackupName) -> Bool {
+        let names: [BackupName]
+        do throws(DiskError) {
+            names = try PosixDisk().list(directory).compactMap { BackupName($0) }
+        } catch {
+            return false
+        }
+        guard !names.contains(name),
+            let successor = names.filter({ name < $0 && name.isOfSameCluster(as: $0) }).max()
+        else { return false }
+        newest.withLock { if $0 == name { $0 = successor } }
+        return true
     }
 
     private func open(_ name: BackupName) throws(S3Error) -> any DiskFile {
