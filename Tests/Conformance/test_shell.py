@@ -91,6 +91,10 @@ def test_dump(server, tmp_path, monkeypatch):
     connection.close()
     assert rows[0] == (b"/registry/pods/0", 1, b"pod") and len(rows) == 5
     assert "keys: 5, " in martlet("import", tmp_path / "k8s", "--dry-run").stdout
+    (tmp_path / "folder").mkdir()
+    (tmp_path / "folder-wal").write_text("the user's")
+    refused("shell", f"--endpoints={server.endpoint}", f".dump {address} folder", saying="is a directory")
+    assert (tmp_path / "folder-wal").read_text() == "the user's"
 
 
 def test_refusals(server):

@@ -21,6 +21,7 @@ enum KineDump {
 
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
+        guard !InputFile.isDirectory(name) else { throw .refused("\(name) is a directory") }
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
         guard
