@@ -52,14 +52,12 @@ func versionText(calledBy path: String) -> String {
 private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").last == "etcd" }
 
 /// Runs a subcommand and exits with its status; without a subcommand, leaves the server's flags in `arguments`.
-///
-/// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
 private func runCommand(_ arguments: inout [String]) {
-    if ShellCommand.isDqlite { _exit(ShellCommand.command.execute(arguments)) }
+    if ShellCommand.isDqlite { finish(ShellCommand.command.execute(arguments)) }
     do throws(CommandError) {
         switch try Command.request(arguments) {
         case .serve(let flags): arguments = flags
-        case .run(let command, let rest): _exit(command.execute(rest))
+        case .run(let command, let rest): finish(command.execute(rest))
         case .help(let text):
             Console.printLine(text)
             exit(0)
@@ -68,6 +66,15 @@ private func runCommand(_ arguments: inout [String]) {
         Console.warn("martlet: \(error)")
         exit(error.exitStatus)
     }
+}
+
+/// Exits with a command's status, or with 1 if the command succeeded but its output was lost.
+///
+/// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
+private func finish(_ status: Int32) -> Never {
+    guard let reason = Console.outputFailure else { _exit(status) }
+    Console.warn("martlet: the command has run, but its output could not be written: \(reason)")
+    _exit(max(status, 1))
 }
 
 /// Runs a k8s-dqlite subcommand and exits; without one, adds the default storage directory to `arguments`.

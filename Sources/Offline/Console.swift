@@ -2,9 +2,18 @@
 // Belongs here: writing it, and asking for confirmation. Never here: the forms of results (CommandOutput.swift).
 
 internal import Glibc
+internal import Synchronization
 
 /// Writes lines to standard output or standard error.
 package enum Console {
+    private static let outputErrorCode = Atomic<Int32>(0)
+
+    /// Why output was lost, for example on a full disk; nil if all was written, or if its reader did not want the rest.
+    package static var outputFailure: String? {
+        let code = outputErrorCode.load(ordering: .relaxed)
+        return code == 0 ? nil : String(cString: strerror(code))
+    }
+
     package static func printLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
         write(Array("\(text)\n".utf8), to: descriptor)
     }
@@ -14,7 +23,12 @@ package enum Console {
     package static func write(
         _ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO
     ) -> Bool {
-        writeAll(bytes, to: descriptor) == bytes.count
+        guard writeAll(bytes, to: descriptor) < bytes.count else { return true }
+        let code = errno
+        if descriptor == STDOUT_FILENO, code != EPIPE, code != EBADF {
+            outputErrorCode.store(code, ordering: .relaxed)
+        }
+        return false
     }
 
     /// Writes all bytes, retrying short writes; returns the count written, which is less after an error (see errno).

@@ -97,6 +97,14 @@ def test_dump(server, tmp_path, monkeypatch):
     assert (tmp_path / "folder-wal").read_text() == "the user's"
 
 
+@pytest.mark.parametrize("command", [("shell", "SELECT * FROM keys"), ("shell", "--format=json", ".cluster")])
+def test_output_that_cannot_be_written_is_a_failure(server, command):
+    with open("/dev/full", "w", encoding="utf-8") as full:
+        done = subprocess.run([binary(), command[0], f"--endpoints={server.endpoint}", *command[1:]], stdout=full,
+                              stderr=subprocess.PIPE, text=True, check=False, timeout=60)
+    assert done.returncode == 1 and "No space left on device" in done.stderr
+
+
 def test_refusals(server):
     refused("shell", f"--endpoints={server.endpoint}", "DELETE FROM keys", saying="Error: query: .*may not be modified")
     refused("shell", f"--endpoints={server.endpoint}", "-f", "xml", ".cluster", saying="Error: unknown format xml")
