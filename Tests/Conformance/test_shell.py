@@ -93,7 +93,9 @@ def test_dump(server, tmp_path, monkeypatch):
     assert "keys: 5, " in martlet("import", tmp_path / "k8s", "--dry-run").stdout
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder-wal").write_text("the user's")
-    refused("shell", f"--endpoints={server.endpoint}", f".dump {address} folder", saying="is a directory")
+    refused("shell", f"--endpoints={server.endpoint}", f".dump {address} folder", saying="is not a dump")
+    refused("shell", f"--endpoints={server.endpoint}", f".dump {address} k8s.store", saying="is not a dump")
+    assert shell(server, "k8s", f".dump {address} k8s") == "OK\n"
     assert (tmp_path / "folder-wal").read_text() == "the user's"
 
 

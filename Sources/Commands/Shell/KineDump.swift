@@ -19,9 +19,19 @@ enum KineDump {
         "CREATE UNIQUE INDEX kine_name_index ON kine(name, id DESC, deleted)",
     ]
 
+    private static func size(of path: String) -> Int? {
+        var status = stat()
+        return stat(path, &status) == 0 ? Int(status.st_size) : nil
+    }
+
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
-        guard !InputFile.isDirectory(name) else { throw .refused("\(name) is a directory") }
+        // An earlier dump is recognized by its empty WAL; any other file may be a backup, or a live database.
+        guard size(of: name) ?? 0 == 0 || size(of: name + "-wal") == 0, !InputFile.isDirectory(name)
+        else {
+            throw .refused(
+                "\(name) exists, and is not a dump: choose another name, or move it away")
+        }
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
         guard
