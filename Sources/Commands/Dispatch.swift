@@ -31,10 +31,10 @@ public func runMartlet() -> Never {
     switch outcome {
     case .printVersion:
         Console.printLine(versionText(calledBy: program))
-        exit(0)
+        Console.finish(0)
     case .printHelp:
         Console.printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full())
-        exit(0)
+        Console.finish(0)
     case .run(let configuration, let warnings):
         runServer(configuration, warnings, isCalledEtcd: isEtcd(program))
     }
@@ -53,28 +53,19 @@ private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").l
 
 /// Runs a subcommand and exits with its status; without a subcommand, leaves the server's flags in `arguments`.
 private func runCommand(_ arguments: inout [String]) {
-    if ShellCommand.isDqlite { finish(ShellCommand.command.execute(arguments)) }
+    if ShellCommand.isDqlite { Console.finish(ShellCommand.command.execute(arguments)) }
     do throws(CommandError) {
         switch try Command.request(arguments) {
         case .serve(let flags): arguments = flags
-        case .run(let command, let rest): finish(command.execute(rest))
+        case .run(let command, let rest): Console.finish(command.execute(rest))
         case .help(let text):
             Console.printLine(text)
-            exit(0)
+            Console.finish(0)
         }
     } catch {
         Console.warn("martlet: \(error)")
         exit(error.exitStatus)
     }
-}
-
-/// Exits with a command's status, or with 1 if the command succeeded but its output was lost.
-///
-/// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
-private func finish(_ status: Int32) -> Never {
-    guard let reason = Console.outputFailure else { _exit(status) }
-    Console.warn("martlet: the command has run, but its output could not be written: \(reason)")
-    _exit(max(status, 1))
 }
 
 /// Runs a k8s-dqlite subcommand and exits; without one, adds the default storage directory to `arguments`.
@@ -83,7 +74,7 @@ private func runK8sDqliteCommand(_ arguments: inout [String]) {
     case .serve(let flags): arguments = flags
     case .output(let text):
         Console.printLine(text)
-        exit(0)
+        Console.finish(0)
     case .refuse(let text):
         Console.warn("martlet: \(text)")
         exit(2)

@@ -6,12 +6,17 @@ internal import Synchronization
 
 /// Writes lines to standard output or standard error.
 package enum Console {
+    /// The error of a failed write to standard output; a reader that does not want the rest is no error.
     private static let outputErrorCode = Atomic<Int32>(0)
 
-    /// Why output was lost, for example on a full disk; nil if all was written, or if its reader did not want the rest.
-    package static var outputFailure: String? {
+    /// Exits with `status`, or with at least `statusIfLost` if output was lost, for example on a full disk.
+    ///
+    /// Uses _exit(2), because exit(3) tears down libraries that the command's threads may still use.
+    package static func finish(_ status: Int32, statusIfLost: Int32 = 1) -> Never {
         let code = outputErrorCode.load(ordering: .relaxed)
-        return code == 0 ? nil : String(cString: strerror(code))
+        guard code != 0 else { _exit(status) }
+        warn("martlet: the output could not be written: \(String(cString: strerror(code)))")
+        _exit(max(status, statusIfLost))
     }
 
     package static func printLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {

@@ -99,12 +99,14 @@ def test_dump(server, tmp_path, monkeypatch):
     assert (tmp_path / "folder-wal").read_text() == "the user's"
 
 
-@pytest.mark.parametrize("command", [("shell", "SELECT * FROM keys"), ("shell", "--format=json", ".cluster")])
-def test_output_that_cannot_be_written_is_a_failure(server, command):
+@pytest.mark.parametrize("command, status", [(("shell", "SELECT * FROM keys"), 1), (("shell", ".cluster"), 1),
+                                             (("shell", "--format=json", "SELECT * FROM keys"), 1),
+                                             (("shell", "--format=csv", "SELECT * FROM keys"), 1), (("status",), 3)])
+def test_output_that_cannot_be_written_is_a_failure(server, command, status):
     with open("/dev/full", "w", encoding="utf-8") as full:
         done = subprocess.run([binary(), command[0], f"--endpoints={server.endpoint}", *command[1:]], stdout=full,
                               stderr=subprocess.PIPE, text=True, check=False, timeout=60)
-    assert done.returncode == 1 and "No space left on device" in done.stderr
+    assert done.returncode == status and "No space left on device" in done.stderr
 
 
 def test_refusals(server):

@@ -237,7 +237,7 @@ final class ShellSession {
             try connection.call(.query, request) { (message) throws(WireError) in
                 text.add(try QueryPart(decoding: message))
                 // The reader closed the pipe, as `head` does: exit quietly.
-                if !text.flush(isLast: false) { exit(0) }
+                if !text.flush(isLast: false) { Console.finish(0) }
             }
         } catch {
             throw .refused("query: \(error)")

@@ -57,7 +57,7 @@ enum StatusCommand {
         }
         addNames(to: &diagnosis, from: reached, endpoints, until: began + 88 * share)
         Console.printLine(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
-        _exit(diagnosis.exitStatus)
+        Console.finish(diagnosis.exitStatus, statusIfLost: 3)
     }
 
     /// Adds the names of prefixes and clients to the findings; reports omit them, and only root may query them.
