@@ -12,6 +12,7 @@ import json
 import sqlite3
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -94,7 +95,11 @@ def test_dump(server, tmp_path, monkeypatch):
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder-wal").write_text("the user's")
     refused("shell", f"--endpoints={server.endpoint}", f".dump {address} folder", saying="is not a dump")
-    refused("shell", f"--endpoints={server.endpoint}", f".dump {address} k8s.store", saying="is not a dump")
+    (tmp_path / "absent-wal").write_text("the user's")
+    with closing(sqlite3.connect(tmp_path / "live")) as live:
+        live.executescript("PRAGMA user_version = 65536; PRAGMA journal_mode = WAL; SELECT * FROM sqlite_master")
+        for name in ("k8s.store", "absent", "live"):
+            refused("shell", f"--endpoints={server.endpoint}", f".dump {address} {name}", saying="is not a dump")
     assert shell(server, "k8s", f".dump {address} k8s") == "OK\n"
     assert (tmp_path / "folder-wal").read_text() == "the user's"
 

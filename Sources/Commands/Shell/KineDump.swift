@@ -19,18 +19,29 @@ enum KineDump {
         "CREATE UNIQUE INDEX kine_name_index ON kine(name, id DESC, deleted)",
     ]
 
-    private static func size(of path: String) -> Int? {
+    /// Whether the path is unused, or a regular file that is empty or whose first bytes satisfy `isExpendable`.
+    private static func mayReplace(_ path: String, if isExpendable: ([UInt8]) -> Bool) -> Bool {
         var status = stat()
-        return stat(path, &status) == 0 ? Int(status.st_size) : nil
+        guard lstat(path, &status) == 0 else { return true }
+        guard status.st_mode & S_IFMT == S_IFREG else { return false }
+        guard status.st_size > 0 else { return true }
+        var header = [UInt8](repeating: 0, count: 64)
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        return read(descriptor, &header, 64) == 64 && isExpendable(header)
+    }
+
+    /// Whether an SQLite header has a dump's `user_version`, and no server has switched the file to WAL mode.
+    private static func isDump(header: [UInt8]) -> Bool {
+        header.starts(with: "SQLite format 3".utf8) && header[18] == 1
+            && header[60..<64] == [0, 1, 0, 0]
     }
 
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
-        // An earlier dump is recognized by its empty WAL; any other file may be a backup, or a live database.
-        guard size(of: name) ?? 0 == 0 || size(of: name + "-wal") == 0, !InputFile.isDirectory(name)
-        else {
+        guard mayReplace(name, if: isDump), mayReplace(name + "-wal", if: { _ in false }) else {
             throw .refused(
-                "\(name) exists, and is not a dump: choose another name, or move it away")
+                "\(name) or its -wal file exists, and is not a dump: choose another name")
         }
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
