@@ -161,11 +161,14 @@ final class BackupScheduler: @unchecked Sendable {
         guard isWriter else { return }
         if let name = pendingUpload { uploader?.note(name) }
         pendingUpload = nil
+        guard MonotonicClock.nanoseconds >= due else { return }
         // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
-        if MonotonicClock.nanoseconds >= due, !mayBeStale() || writer.isAheadOfBackups {
-            let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
-            due = MonotonicClock.nanoseconds + pause
+        if mayBeStale(), let name = writer.coveringBackup {
+            uploader?.note(name)
+            return
         }
+        let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
+        due = MonotonicClock.nanoseconds + pause
     }
 
     /// Derives the next due time from the newest backup, so that a restart does not reset the interval.

@@ -201,13 +201,13 @@ struct BackupWriter {
             revision: revision ?? pages.committedState.header.revision, incarnation: incarnation)
     }
 
-    /// Whether the store's revision is above that of every backup; true if the directory cannot be read.
-    var isAheadOfBackups: Bool {
+    /// The newest backup that has the store's revision or a higher one; nil if none, or if the directory is unreadable.
+    var coveringBackup: BackupName? {
         do throws(BackupError) {
             let revision = pages.committedState.header.revision
-            return try existing().allSatisfy { $0.revision < revision }
+            return try existing().last { $0.revision >= revision }
         } catch {
-            return true
+            return nil
         }
     }
 
