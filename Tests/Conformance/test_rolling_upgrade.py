@@ -96,6 +96,7 @@ def test_the_older_release_refuses_the_new_layout(old, has_wal_dir, kill):
 @pytest.mark.parametrize("is_old_ahead", [False, True])
 def test_members_of_two_releases_migrate_from_etcd_together(old: Path, old_count: int, is_old_ahead: bool) -> None:
     """Releases up to 0.9.1 start the log at index 1 and later ones continue etcd's: a cluster must not have both."""
+    needs_later_release(old, "etcd's data directory")
     with cluster_of_etcd() as cluster:
         olds, news = cluster.members[:old_count], cluster.members[old_count:]
         for number in range(100):
