@@ -292,6 +292,17 @@ def test_a_busy_client_and_the_history_that_it_leaves(tmp_path):
         assert "no-compaction" not in [each["id"] for each in status(flag)["findings"]]
 
 
+def test_a_single_node_that_cannot_store_its_corrupt_alarm_is_not_healthy():
+    with Server() as server, Client(server.endpoint) as client:
+        client.put(b"k", b"MARKER")
+        server.stop()
+        database = server.data_dir / "member/martlet/db"
+        database.write_bytes(database.read_bytes().replace(b"MARKER", b"MARKET"))
+        with Client(server.start().endpoint) as reader, pytest.raises(grpc.RpcError, match="corrupt cluster"):
+            reader.get(b"k")
+        wait_until(lambda: "corrupt" in requests.get(f"{server.url}/health", timeout=30).text.lower(), "the verdict")
+
+
 def test_backups(tmp_path):
     with Server() as server:
         flag = f"--endpoints={server.endpoint}"
