@@ -264,14 +264,14 @@ import Testing
     func contested() {
         var gate = ClientGate()
         for reason in [.known, .published, .contested] as [ClientGate.Condition] {
-            gate.allow(reason)
+            gate.record(reason)
         }
         _ = gate.check(now: Tick(milliseconds: 0))
         guard case .wait = gate.check(now: Tick(milliseconds: 60_000)) else {
             Issue.record("it serves without a quorum")
             return
         }
-        gate.allow(.readable)
+        gate.record(.readable)
         guard case .open = gate.check(now: Tick(milliseconds: 60_001)) else {
             Issue.record("it does not serve with a quorum")
             return

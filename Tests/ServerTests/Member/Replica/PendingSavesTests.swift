@@ -47,7 +47,7 @@ import Testing
     func behind() {
         var saves = Self.saves([100, 100])
         func areBehind(at time: UInt64, others index: UInt64) -> Bool {
-            saves.lagBehindPeers(now: Tick(milliseconds: time), tolerance: 1000) {
+            saves.isLaggingBehindPeers(now: Tick(milliseconds: time), tolerance: 1000) {
                 $0.rawValue <= index
             }
         }
