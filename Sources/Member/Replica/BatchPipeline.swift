@@ -84,6 +84,7 @@ struct BatchPipeline {
     private(set) var lastBegun = Tick(milliseconds: 0)
     /// The time at which the batch being executed should stop taking requests, in milliseconds since the turn began.
     private(set) var deadline: UInt64 = 0
+    private var pause = SlowBatchPause.none
 
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }
@@ -106,16 +107,19 @@ struct BatchPipeline {
     ///
     /// - Parameter isSoleVoter: whether commits depend only on this member's disk.
     func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
+        if pause.hasElapsed(now: now) { return isEmpty }
         if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
         return count < ReplicaLimits.batchesInFlightMax
             || nextExtraBatchAt.map { $0 <= now } ?? false
     }
 
-    /// When a batch beyond `batchesInFlightMax` may begin; nil once `batchesInFlightHighLatencyMax` are in flight.
+    /// When a batch beyond `batchesInFlightMax` may begin; nil if only a commit can allow another batch.
     ///
     /// On a high-latency link, this saves new requests from waiting a whole round trip for an earlier commit.
     var nextExtraBatchAt: Tick? {
-        guard count < ReplicaLimits.batchesInFlightHighLatencyMax else { return nil }
+        guard count < ReplicaLimits.batchesInFlightHighLatencyMax, pause == .none else {
+            return nil
+        }
         return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
     }
 
@@ -130,6 +134,15 @@ struct BatchPipeline {
 
     /// Records the start of a batch, whether or not it is proposed later.
     mutating func begin(now: Tick) { lastBegun = now }
+
+    /// Records the end of a batch, whether or not it was proposed; returns whether the turn must end for a pause.
+    mutating func end(afterMilliseconds milliseconds: UInt64) -> Bool {
+        pause.noteBatch(milliseconds: milliseconds)
+        return pause == .due
+    }
+
+    /// Whether the next batch may contain only light requests; call it only while `hasWindow` is true.
+    mutating func admitsOnlyLight(now: Tick) -> Bool { pause.admitsOnlyLight(now: now) }
 
     mutating func restartDeadline(turnMilliseconds: UInt64) {
         deadline = turnMilliseconds + ReplicaLimits.batchMillisecondsMax

@@ -59,7 +59,9 @@ extension Replica {
             guard !chunk.isEmpty || !due.isEmpty else { return }
             pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
+            let began = output.turnMilliseconds.total
             let executed = try runBatch(chunk, due, on: tip)
+            let mustPause = pipeline.end(afterMilliseconds: output.turnMilliseconds.total - began)
             let wasHeavy = tip.executor.isBatchFull || byteCount >= capacity.budget.batchBytes
             if wasHeavy, !isIsolating {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
@@ -69,7 +71,7 @@ extension Replica {
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
             // After a long batch, even a discarded one, return so that heartbeats can be handled. The next commit
             // starts the next batch; if no batch is in flight, a timer does (see `isWaiting`).
-            if tip.executor.isBatchLong { return }
+            if tip.executor.isBatchLong || mustPause { return }
         }
     }
 
@@ -88,6 +90,12 @@ extension Replica {
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
+        let countMax = isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax
+        let bytesMax = capacity.budget.batchBytes
+        if pipeline.admitsOnlyLight(now: now) {
+            // These requests overtake the isolated ones, so they do not count toward `isolatedCount`.
+            return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax)
+        }
         while true {
             if mayChangeMembers, let change = role.leadership?.takePostponed() {
                 return ([change], change.byteCount)
@@ -100,9 +108,7 @@ extension Replica {
             // Set the change aside, so that other requests do not wait behind it.
             if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
         }
-        let batch = backlog.takeBatch(
-            countMax: isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax,
-            bytesMax: capacity.budget.batchBytes)
+        let batch = backlog.takeBatch(countMax: countMax, bytesMax: bytesMax)
         role.leadership?.noteTaken(max(batch.requests.count, 1))
         return batch
     }

@@ -24,6 +24,10 @@ package enum ReplicaLimits {
     static let heartbeatGapMillisecondsMax: UInt64 = 20
     /// The time after which a batch takes no further request, and background work ends its step.
     static let batchMillisecondsMax: UInt64 = 150
+    /// A batch that takes this long is followed by a `SlowBatchPause`.
+    static let slowBatchMilliseconds: UInt64 = 300
+    /// The length of that pause: enough to read the sockets, and a small fraction of the slow batch.
+    static let slowBatchPauseMilliseconds: UInt64 = 20
     /// The time per turn after which no further request to list leases, or a lease's keys, is started.
     static let leaseListMillisecondsMax: UInt64 = 20
     /// The units of `KeyReader.work`, and the response bytes, that each count as one key change.

@@ -168,6 +168,21 @@ struct RequestQueue {
         return (take(end - start), bytes)
     }
 
+    /// Like `takeBatch`, but takes only light requests, from anywhere before the first fence.
+    mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
+        let movable = movable
+        let light = movable.filter(\.isLight)
+        guard !light.isEmpty else { return ([], 0) }
+        items.replaceSubrange(movable.indices, with: light + movable.filter { !$0.isLight })
+        return takeBatch(countMax: min(light.count, countMax), bytesMax: bytesMax)
+    }
+
+    /// The requests that may be reordered, which are those before the first fence.
+    ///
+    /// A fence is a barrier from a follower: after executing it, the leader refuses the requests that this follower
+    /// sent earlier.
+    private var movable: ArraySlice<ReplicaRequest> { items[start...].prefix { !$0.isFence } }
+
     mutating func putBack(_ requests: ArraySlice<ReplicaRequest>) {
         guard !requests.isEmpty else { return }
         for request in requests { note(request) }
@@ -209,9 +224,7 @@ struct RequestQueue {
     ///   a steady stream of light requests would starve them.
     mutating func promote(afterOnlyLight: Bool = false) {
         defer { favored = favored.next }
-        // No request may move across a fence. A fence is a barrier from a follower: after executing it, the leader
-        // refuses the requests that this follower sent earlier.
-        let movable = items[start...].prefix { !$0.isFence }
+        let movable = movable
         let light = movable.filter(\.isLight)
         var promoted: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }

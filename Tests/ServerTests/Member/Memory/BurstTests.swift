@@ -67,6 +67,7 @@ import Testing
         let tickets = (0..<2000).map { _ in rig.send(body) }
         rig.turn()
         rig.settle(after: 10_000)
+        rig.settle(after: ReplicaLimits.slowBatchPauseMilliseconds)
         #expect((1..<500).contains(servedCount(tickets, on: rig)))
         #expect(rig.replica.leaseLists.isEmpty && rig.replica.backlog.isEmpty)
     }

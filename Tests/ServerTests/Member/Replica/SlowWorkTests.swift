@@ -30,8 +30,49 @@ import Testing
         rig.turn()
         #expect((rig.pages.tipState.header.revision - before < 100) == isSlow)
         #expect((heartbeats > 0) == isSlow)
-        for _ in 0..<100 { rig.settle(after: 1) }
+        for _ in 0..<200 { rig.settle(after: 20) }
         #expect(rig.pages.committedState.header.revision - before == 100)
+    }
+
+    private func sendLightPut(to rig: ReplicaRig, slot: Int32) -> CallTicket {
+        let ticket = CallTicket(loop: 0, slot: 1000 + slot, generation: 0)
+        var request = ReplicaRequest(
+            origin: .call(ticket), body: .put(PutRequest(key: "light")), byteCount: 64)
+        request.isLightlyLoaded = true
+        rig.take(request)
+        return ticket
+    }
+
+    @Test("slow batches: a light write that arrives during one is committed before the next begins")
+    func lightWrite() throws {
+        let rig = try ReplicaRig.started()
+        let before = rig.pages.tipState.header.revision
+        slowDown(rig)
+        for _ in 0..<3 { rig.send(Self.txn(compares: 128, Self.puts(1))) }
+        rig.turn()
+        try #require(rig.pages.tipState.header.revision - before == 1)
+        let light = sendLightPut(to: rig, slot: 0)
+        rig.turn(after: 1)
+        // The pause has elapsed, but the light write is not on the disk yet.
+        rig.turn(after: 50)
+        #expect(rig.pages.tipState.header.revision - before == 2)
+        #expect(rig.output.outcome(of: light) == nil)
+        while rig.save() {}
+        rig.turn()
+        #expect(rig.output.outcome(of: light) != nil)
+        #expect(rig.pages.tipState.header.revision - before == 3)
+    }
+
+    @Test("slow batches: a stream of light writes does not starve them")
+    func lightStream() throws {
+        let rig = try ReplicaRig.started()
+        slowDown(rig)
+        let slow = (0..<5).map { _ in rig.send(Self.txn(compares: 128, Self.puts(1))) }
+        for slot in Int32(0)..<100 {
+            _ = sendLightPut(to: rig, slot: slot)
+            rig.settle(after: 10)
+        }
+        #expect(slow.allSatisfy { rig.output.outcome(of: $0) != nil })
     }
 
     @Test("slow compaction: it takes more steps, and ends")

@@ -1,0 +1,34 @@
+// SlowBatchPause.swift: the short period after a slow batch in which the leader executes only light requests.
+// Belongs here: when that period begins and ends. Never here: which requests are light (RequestQueue.swift).
+// Why: a request may block the replica for a second. Without the pause, a small write could wait for three in a row:
+// one before it is read from the socket, one that is ahead of it in the queue, and one that delays its commit.
+
+/// Delays the next ordinary batch until the light requests that arrived during a slow one have their responses.
+///
+/// At least one ordinary batch runs between two pauses, so light requests cannot starve the others.
+enum SlowBatchPause: Equatable {
+    case none
+    /// A slow batch has ended in this turn, and the pause begins with the next turn.
+    case due
+    /// Only light requests run until this time. The next batch then waits until all earlier ones are committed.
+    case until(Tick)
+
+    /// Records a batch that took this long.
+    mutating func noteBatch(milliseconds: UInt64) {
+        if self == .none, milliseconds >= ReplicaLimits.slowBatchMilliseconds { self = .due }
+    }
+
+    /// Advances the pause, and returns whether the next batch may contain only light requests.
+    mutating func admitsOnlyLight(now: Tick) -> Bool {
+        if self == .due {
+            self = .until(now.advanced(milliseconds: ReplicaLimits.slowBatchPauseMilliseconds))
+        }
+        if hasElapsed(now: now) { self = .none }
+        return self != .none
+    }
+
+    /// Whether the time for light requests is over, but the next batch has not begun yet.
+    func hasElapsed(now: Tick) -> Bool {
+        if case .until(let end) = self { end <= now } else { false }
+    }
+}
