@@ -1,4 +1,4 @@
-// System.swift: the host's files, terminal, processes and clock, for the lab and the simulator.
+// System.swift: the host's files, terminal, processes and clock, for the lab, the simulator and the testbed.
 // Belongs here: the system calls of `martlet-lab`. Never here: anything that a trial under virtual time could observe.
 
 import Glibc

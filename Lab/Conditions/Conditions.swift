@@ -43,7 +43,7 @@ package struct Conditions: Sendable, Equatable {
     var tail: Tail?
     var loss: Loss?
     var ramp: Ramp?
-    /// The first retransmission timeout; nil if lost messages stay lost.
+    /// The first retransmission timeout; nil if only messages that a world marks as reliable are retransmitted.
     var retransmit: Span?
     /// The path of a recorded trace as written in the experiment, and the trace once loaded.
     var tracePath: String?

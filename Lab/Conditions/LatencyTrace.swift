@@ -1,5 +1,5 @@
 // LatencyTrace.swift: recorded latencies and losses of a link, from a CSV file.
-// Belongs here: the columns, their units, and the replay. Never here: the syntax of CSV (Spreadsheet.swift).
+// Belongs here: the samples and their replay. Never here: columns (TraceColumns.swift), CSV (Spreadsheet.swift).
 // Source: Documentation/internals/Lab.md, "Recorded traces".
 
 /// A recording that repeats; each sample holds until the next.

@@ -1,4 +1,4 @@
-// NetworkModel.swift: applies the conditions of a series to each message, in any world.
+// NetworkModel.swift: applies the conditions of a series to each message, in the worlds `core` and `server`.
 // Belongs here: delays and losses. Never here: the base latency and the order of messages (the worlds).
 
 import Raft
@@ -19,12 +19,12 @@ package struct NetworkModel {
 
     /// Exceeds the maximum cluster size, because a replacement member gets a new machine index.
     private static let machinesMax = 16
-    /// Caps the tail delay and the time spent on retransmissions, in microseconds.
+    /// The maximum tail delay, in microseconds; once retransmissions have taken this long, the next one succeeds.
     private static let delayMax = 60_000_000
-    /// TCP's initial retransmission timeout, used for reliable messages if the conditions set none.
+    /// The minimum retransmission timeout of Linux's TCP, used for reliable messages if the conditions set none.
     private static let defaultRetransmit = Span.milliseconds(200)
 
-    /// Starts each link at a random point of the ramp and the trace.
+    /// Draws one starting phase of the ramp for all links, and a separate starting point in the trace for each link.
     package init(_ conditions: Conditions, seed: UInt64) {
         self.conditions = conditions
         random = SeededGenerator(seed: seed)

@@ -1,6 +1,6 @@
 // Spreadsheet.swift: the cells and numbers of a CSV file, as spreadsheets and scripts save them.
-// Belongs here: delimiters, quotes, decimal marks. Never here: what columns mean (LatencyTrace.swift).
-// Why not a library: the lab depends only on the Raft module, so that it builds in seconds.
+// Belongs here: delimiters, quotes, decimal marks. Never here: the meaning of columns (TraceColumns.swift).
+// Why not a library: the lab depends only on the modules Raft and Formatting, so that it builds in seconds.
 
 /// Splits delimited text.
 enum Spreadsheet {

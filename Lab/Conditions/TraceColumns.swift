@@ -1,5 +1,5 @@
 // TraceColumns.swift: finds the columns of a latency trace, and reads their cells.
-// Belongs here: column names, units, timestamps. Never here: the replay (LatencyTrace.swift).
+// Belongs here: column names and units. Never here: clock times (Timestamp.swift), the replay (LatencyTrace.swift).
 
 /// The header of a trace.
 struct TraceColumns {

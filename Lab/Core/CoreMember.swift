@@ -37,7 +37,7 @@ struct CoreMember {
         func ticks(_ span: Span) -> Int { (span.microseconds + tick / 2) / tick }
         var result = Configuration(id: MemberID(UInt64(index) + 1), seed: seed)
         result.heartbeatTicks = max(1, ticks(settings.heartbeatSpan))
-        // Rounding to ticks can make durations equal, but Raft requires heartbeat < suspicion <= election timeout.
+        // Raft requires 2 * heartbeat < suspicion <= election timeout, which rounding to ticks could violate.
         result.suspicionTicks = settings.detection.map {
             max(2 * result.heartbeatTicks + 1, ticks($0))
         }

@@ -1,7 +1,7 @@
 // CoreWorld+Clients.swift: the clients that write and read in world `core`.
-// Belongs here: clients, and forwarding to the leader. Never here: statistics on responses (ClientLog.swift). Each
-// client is colocated with a member that the fault spares, and retries when that member sees a leader change. Only the
-// worlds `server` and `processes` model the time that a client needs to find such a member.
+// Belongs here: clients, and forwarding to the leader. Never here: statistics on responses (ClientLog.swift).
+// Each client is colocated with a member, and resends its request when that member sees a leader change. If the fault
+// hits that member, the client moves to another one instantly, so results do not include client failover time.
 
 import Raft
 

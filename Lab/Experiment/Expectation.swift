@@ -18,7 +18,7 @@ package struct Expectation: Sendable, Equatable {
 
     /// The reference that the statistic is compared with.
     package enum Value: Sendable, Equatable {
-        /// A value in the column's unit.
+        /// A constant in the expectation's `unit`: microseconds, thousandths of a percent or a count.
         case number(Int)
         /// The same statistic of the series that differs from this one only in these labels.
         case series([Label])

@@ -1,5 +1,6 @@
 // Fault.swift: the fault that is injected into a cluster during a trial.
-// Belongs here: the faults and their syntax. Never here: how a world injects them (Core/, Processes/).
+// Belongs here: the faults and their syntax. Never here: how a world injects them (Core/, Processes/,
+// Simulation/Lab/).
 //
 //   fault kill leader after heartbeat
 //   fault stop 5s leader
@@ -41,7 +42,7 @@ package struct Fault: Hashable, Sendable {
 
     package enum Target: String, Hashable, Sendable {
         case leader
-        /// A random follower.
+        /// A random follower or, if logs differ, the follower with the shortest log.
         case follower
         /// The leader and a follower, both at once.
         case both
@@ -60,7 +61,7 @@ package struct Fault: Hashable, Sendable {
     package var kind = Kind.kill
     package var target = Target.leader
     package var timing = Timing.random
-    /// Nil if the fault is permanent.
+    /// The time until the fault is healed, nil for never; for `restarts`, each member's downtime, nil for 1 s.
     package var duration: Span?
     /// The fault as written in the experiment, with its words joined by `_`.
     package var text = "kill_leader"

@@ -20,7 +20,7 @@ package struct Settings: Sendable, Equatable {
     package var latency = SpanRange(Span(microseconds: 45), Span(microseconds: 55))
     /// The time to make a save durable.
     package var fsync = SpanRange(Span(microseconds: 900), Span(microseconds: 1100))
-    /// The duration of a Raft tick.
+    /// The duration of a Raft tick in world `core`; the other worlds derive theirs from the heartbeat interval.
     package var tick = Span.milliseconds(25)
     package var heartbeat = Heartbeat.span(.milliseconds(100))
     /// The minimum election timeout.

@@ -1,6 +1,6 @@
 // ClosedForm.swift: an analytical model of leader failover, to validate trials against.
 // Belongs here: the model, and the settings to which it applies. Never here: trials.
-// Source: thesis §9.3 for split votes; the rest follows from the same model, which Lab.md describes.
+// Source: thesis §9.3 for split votes; the distributions of times follow from the same assumptions.
 
 /// The predicted distribution of the time to replace a failed leader.
 ///
@@ -16,7 +16,7 @@ package struct ClosedForm: Sendable {
     private let step: Double
 
     private static let steps = 4000
-    /// The maximum number of consecutive split votes modeled; more are negligibly likely where the model applies.
+    /// The maximum number of consecutive split votes modeled; longer runs are left out of the `led` distribution.
     private static let roundsMax = 12
 
     /// Returns nil for settings to which the model does not apply.

@@ -3,7 +3,7 @@
 
 /// How a trial ended.
 package enum Outcome: String, Sendable, CaseIterable {
-    /// Another member leads, and the cluster accepts writes.
+    /// A leader was elected in a later term, possibly the same member, and the cluster accepts writes.
     case moved
     /// The same member leads in the same term, and the cluster accepts writes.
     case kept

@@ -1,5 +1,5 @@
 // Curve.swift: failover time against false elections per hour, for each failure detector.
-// Belongs here: the points and their confidence intervals. Never here: text and plot (Summary.swift, Figure.swift).
+// Belongs here: the points, their confidence intervals, table rows and CSV. Never here: the plot (CurvePanel.swift).
 // Source: Documentation/internals/Lab.md, "Compare failure detectors".
 
 /// A value with its 95% confidence interval.
@@ -20,8 +20,9 @@ struct Estimate: Equatable {
 
     /// The rate of events that were counted in trials of equal length.
     ///
-    /// This is Byar's approximation of the Poisson interval. Elections come in clusters, so the interval is widened by
-    /// the factor by which the variance between trials exceeds a Poisson process's.
+    /// This is Byar's approximation of the Poisson interval. Elections come in clusters, so counts vary more than a
+    /// Poisson process's. The interval therefore treats `dispersion` (variance over mean) events as one, which widens
+    /// it by about the square root of that factor.
     init(rateOf counts: [Double], hoursEach: Double) {
         let (mean, variance) = Self.moments(counts)
         let dispersion = mean > 0 ? max(1, variance / mean) : 1

@@ -1,5 +1,5 @@
-// Trial.swift: the result of one trial, which is a row of trials.csv.
-// Belongs here: the row. Never here: files (TrialTable.swift).
+// Trial.swift: the result of one trial, which is a row of trials.csv, and the timeline of a series.
+// Belongs here: these values. Never here: their files (TrialTable.swift, TimelineTable.swift).
 
 /// The measurements and outcome of one trial.
 package struct Trial: Sendable, Equatable {

@@ -5,7 +5,7 @@
 package struct TrialTable: Sendable {
     private let experiment: Experiment
     private let columns: [Column]
-    /// The source commit of the program that ran the trials.
+    /// The commit that every row is written with, even a row merged from a run of another commit.
     private let commit: String
     /// The trials of each series, in insertion order until `sort` is called.
     package private(set) var trials: [[Trial]]
