@@ -3,7 +3,6 @@
 
 import Glibc
 
-/// Access to the host operating system.
 package enum System {
     package static var monotonicSeconds: Double {
         var time = timespec()
@@ -130,7 +129,9 @@ package enum System {
         getenv(name).map { String(cString: $0) }
     }
 
-    /// Returns the Git commit of the checkout that contains this executable, or else `path`; `-` if unknown.
+    /// Returns the current commit of the Git checkout that contains this executable; `-` if unknown.
+    ///
+    /// - Parameter path: a file whose checkout is used if the executable's is not found.
     static func commit(near path: String) -> String {
         ["/proc/self/exe", path].lazy.compactMap(commit(around:)).first ?? "-"
     }
@@ -142,7 +143,7 @@ package enum System {
         while true {
             let git = "/" + parts.joined(separator: "/") + "/.git"
             if let head = contents(git + "/HEAD") { return commit(head, in: git) }
-            // `.git` is a file that points elsewhere, as in a worktree.
+            // In a worktree, `.git` is a file. Stop here, because an enclosing checkout may be at another commit.
             if access(git, F_OK) == 0 { return nil }
             guard parts.popLast() != nil else { return nil }
         }

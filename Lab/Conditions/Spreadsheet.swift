@@ -22,7 +22,7 @@ enum Spreadsheet {
     /// The delimiters, in the order in which they are tried.
     static let delimiters: [Character] = [";", "\t", ",", "|", " "]
 
-    /// Calls `body` with each row that is not empty, until it returns false.
+    /// Calls `body` with each row that is not empty, until `body` returns false.
     static func read(_ text: String, delimiter: Character, _ body: (Row) -> Bool) {
         var (cells, cell, isQuoted, line, firstLine) = ([String](), "", false, 1, 1)
         func endCell() {

@@ -134,7 +134,7 @@ extension CoreWorld {
         if isWaiting(client, number) { retry(client) }
     }
 
-    /// Encodes the proposal time as the entry's payload, to measure watch latency.
+    /// Encodes the proposal time as the entry's payload, so that the watch recognizes writes proposed after the fault.
     private static func payload(_ time: Int) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: time >> ($0 * 8)) }
     }

@@ -18,7 +18,6 @@ extension CoreWorld {
     /// Draws the earliest time of the fault; `after heartbeat` and `at heartbeat` then wait for the next heartbeat.
     mutating func faultTime() -> Int { warmUp + randomHeartbeatOffset() }
 
-    /// Draws a uniform offset within the heartbeat interval.
     mutating func randomHeartbeatOffset() -> Int {
         Int(faultRandom.next(below: UInt64(settings.heartbeatSpan.microseconds)))
     }

@@ -20,7 +20,7 @@ struct CoreRecord {
         var member: Int
     }
 
-    /// The term of the first leader, and the heartbeats so far.
+    /// The term of the first leader; later terms in the warm-up count as spurious.
     var firstTerm: Term?
     var heartbeats = 0
     /// The term changes and heartbeats counted during the warm-up.
@@ -117,7 +117,7 @@ extension CoreWorld {
         if record.elections > 1, let settled = record.settled, settled > lastQuarter {
             return .unstable
         }
-        // A stall or a lost message may defeat one attempt.
+        // A stall or a lost message can make one write miss its deadline, so retry if the series has disturbances.
         for _ in 0..<(isDisturbed ? 100 : 1) where acceptsWrites() {
             return hasMoved ? .moved : .kept
         }

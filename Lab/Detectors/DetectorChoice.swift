@@ -3,7 +3,7 @@
 
 public import Raft
 
-/// What the lab gives a failure detector when a member starts.
+/// The inputs from which a member's failure detector is created, each time the member starts.
 public struct DetectorSetup: Sendable {
     /// The member's ID and seed, and the experiment's `timeout` and `heartbeat` in ticks.
     public let configuration: Configuration
@@ -49,7 +49,7 @@ package struct DetectorChoice: Sendable, Equatable {
         }
     }
 
-    /// Compares only the name and the parameter.
+    /// Ignores the factory, because closures cannot be compared and the name determines the factory.
     package static func == (left: Self, right: Self) -> Bool {
         left.name == right.name && left.parameter == right.parameter
     }

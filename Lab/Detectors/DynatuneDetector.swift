@@ -41,7 +41,7 @@ struct DynatuneDetector: FailureDetector {
     mutating func observe(_ event: DetectorEvent) {
         switch event {
         case .roundTrip(let member, let ticks): note(ticks, to: member)
-        // Fall back to the configured values, also after an election timeout, in case latency has risen.
+        // An election timeout also causes this event. Return to the configured values, in case latency has risen.
         case .leaderChanged: links = []
         case .ticksPassed, .leaderHeard, .quorumHeard, .quorumNeverHeard: break
         }

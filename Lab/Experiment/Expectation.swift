@@ -114,7 +114,6 @@ package struct Expectation: Sendable, Equatable {
 
     package var unit: Column.Unit { Self.unit(subject, statistic) }
 
-    /// Computes the statistic over `trials`.
     package func measure(_ trials: [Trial]) -> Int? {
         switch subject {
         case .column(let column): return Sample(trials, column).compute(statistic)

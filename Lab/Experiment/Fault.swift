@@ -184,7 +184,9 @@ package struct Fault: Hashable, Sendable {
         rows.indices.map { one in rows.indices.count { rows[one][$0] && rows[$0][one] } }.max() ?? 0
     }
 
-    /// Returns all directed graphs on `members` nodes as fault text, including isomorphic ones, since node 1 leads.
+    /// Returns the text of a `links` fault for every directed graph on `members` nodes.
+    ///
+    /// Isomorphic graphs are all included, because the result depends on the position of the leader, the first node.
     package static func allLinkMatrices(members: Int, keyword: String = "links") -> [String] {
         let pairs = members * (members - 1)
         return (0..<1 << pairs).map { number in

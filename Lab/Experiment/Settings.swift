@@ -57,7 +57,6 @@ package struct Settings: Sendable, Equatable {
 
     package init() {}
 
-    /// The heartbeat interval as a duration.
     package var heartbeatSpan: Span {
         switch heartbeat {
         case .span(let span): span

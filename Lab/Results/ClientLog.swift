@@ -51,7 +51,9 @@ package struct ClientLog: Sendable {
         trial[.unwritable] = unwritable * 100_000 / (length * writers.count)
     }
 
-    /// Returns the longest gap between responses after the fault, and the total of gaps over twice the earlier maximum.
+    /// Measures the gaps between a client's responses after the fault, including the gap that is still open at `end`.
+    ///
+    /// - Returns: the longest gap, and the time spent in gaps over twice as long as any gap before the fault.
     private func gaps(of client: Int, fault: Int, end: Int) -> (longest: Int, unwritable: Int) {
         var last: Int?
         var baselineGap = 0

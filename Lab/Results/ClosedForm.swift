@@ -50,7 +50,7 @@ package struct ClosedForm: Sendable {
         noticed = zip(won, split).map { $0 + $1 }
         var sum = won
         for _ in 0..<Self.roundsMax {
-            // Candidates restart their timers about half a one-way latency later.
+            // Rival candidates time out, and so restart their timers, about half a one-way latency after the first.
             split = Self.shifted(split, by: latency / 2 / step)
             won = Self.sum(split, first.won)
             split = Self.sum(split, first.split)
@@ -64,7 +64,11 @@ package struct ClosedForm: Sendable {
 
     private static func milliseconds(_ span: Span) -> Double { Double(span.microseconds) / 1000 }
 
-    /// The probability that so many followers campaign before hearing from the first that it cannot get a quorum.
+    /// The probability that the first candidate misses a quorum, because too many others campaign before hearing of it.
+    ///
+    /// - Parameters:
+    ///   - votes: the votes that a candidate needs besides its own.
+    ///   - share: the one-way latency as a fraction of the timeout range.
     private static func splitShare(_ followers: Int, _ votes: Int, _ share: Double) -> Double {
         var result = 0.0
         for late in (followers - votes)...followers {
