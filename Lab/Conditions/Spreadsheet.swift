@@ -1,6 +1,6 @@
 // Spreadsheet.swift: the cells and numbers of a CSV file, as spreadsheets and scripts save them.
-// Belongs here: delimiters, quotes, decimal marks. Never here: what columns mean (LatencyTrace.swift).
-// Why not a library: the lab depends only on the Raft module, so that it builds in seconds.
+// Belongs here: delimiters, quotes, decimal marks. Never here: the meaning of columns (TraceColumns.swift).
+// Why not a library: the lab depends only on the modules Raft and Formatting, so that it builds in seconds.
 
 /// Splits delimited text.
 enum Spreadsheet {
@@ -22,7 +22,7 @@ enum Spreadsheet {
     /// The delimiters, in the order in which they are tried.
     static let delimiters: [Character] = [";", "\t", ",", "|", " "]
 
-    /// Calls `body` with each row that is not empty, until it returns false.
+    /// Calls `body` with each row that is not empty, until `body` returns false.
     static func read(_ text: String, delimiter: Character, _ body: (Row) -> Bool) {
         var (cells, cell, isQuoted, line, firstLine) = ([String](), "", false, 1, 1)
         func endCell() {

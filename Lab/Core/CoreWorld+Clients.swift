@@ -1,7 +1,7 @@
 // CoreWorld+Clients.swift: the clients that write and read in world `core`.
-// Belongs here: clients, and forwarding to the leader. Never here: statistics on responses (ClientLog.swift). Each
-// client is colocated with a member that the fault spares, and retries when that member sees a leader change. Only the
-// worlds `server` and `processes` model the time that a client needs to find such a member.
+// Belongs here: clients, and forwarding to the leader. Never here: statistics on responses (ClientLog.swift).
+// Each client is colocated with a member, and resends its request when that member sees a leader change. If the fault
+// hits that member, the client moves to another one instantly, so results do not include client failover time.
 
 import Raft
 
@@ -134,7 +134,7 @@ extension CoreWorld {
         if isWaiting(client, number) { retry(client) }
     }
 
-    /// Encodes the proposal time as the entry's payload, to measure watch latency.
+    /// Encodes the proposal time as the entry's payload, so that the watch recognizes writes proposed after the fault.
     private static func payload(_ time: Int) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: time >> ($0 * 8)) }
     }

@@ -1,6 +1,6 @@
 // ClosedForm.swift: an analytical model of leader failover, to validate trials against.
 // Belongs here: the model, and the settings to which it applies. Never here: trials.
-// Source: thesis §9.3 for split votes; the rest follows from the same model, which Lab.md describes.
+// Source: thesis §9.3 for split votes; the distributions of times follow from the same assumptions.
 
 /// The predicted distribution of the time to replace a failed leader.
 ///
@@ -16,7 +16,7 @@ package struct ClosedForm: Sendable {
     private let step: Double
 
     private static let steps = 4000
-    /// The maximum number of consecutive split votes modeled; more are negligibly likely where the model applies.
+    /// The maximum number of consecutive split votes modeled; longer runs are left out of the `led` distribution.
     private static let roundsMax = 12
 
     /// Returns nil for settings to which the model does not apply.
@@ -50,7 +50,7 @@ package struct ClosedForm: Sendable {
         noticed = zip(won, split).map { $0 + $1 }
         var sum = won
         for _ in 0..<Self.roundsMax {
-            // Candidates restart their timers about half a one-way latency later.
+            // Rival candidates time out, and so restart their timers, about half a one-way latency after the first.
             split = Self.shifted(split, by: latency / 2 / step)
             won = Self.sum(split, first.won)
             split = Self.sum(split, first.split)
@@ -64,7 +64,11 @@ package struct ClosedForm: Sendable {
 
     private static func milliseconds(_ span: Span) -> Double { Double(span.microseconds) / 1000 }
 
-    /// The probability that so many followers campaign before hearing from the first that it cannot get a quorum.
+    /// The probability that the first candidate misses a quorum, because too many others campaign before hearing of it.
+    ///
+    /// - Parameters:
+    ///   - votes: the votes that a candidate needs besides its own.
+    ///   - share: the one-way latency as a fraction of the timeout range.
     private static func splitShare(_ followers: Int, _ votes: Int, _ share: Double) -> Double {
         var result = 0.0
         for late in (followers - votes)...followers {
