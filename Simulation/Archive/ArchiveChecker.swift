@@ -1,6 +1,6 @@
 // ArchiveChecker.swift: restores from the continuous backup while it is being written.
-// Belongs here: checking that every base and entry restores to a state that the cluster had, and that the archive is
-// complete at the end. Never here: writing the archive (MemberProcess+Archive.swift).
+// Belongs here: checking that every base (a copy of all pages) and log entry restores to a state that the cluster had,
+// and that the archive is complete at the end. Never here: writing the archive (MemberProcess+Archive.swift).
 
 @testable import Member
 @testable import Storage
@@ -54,7 +54,8 @@ final class ArchiveChecker: SimulatedClient {
         }
     }
 
-    /// Replays from each base past the next one; returns the revision that restoring the newest state yields.
+    /// Restores each base and replays the log up to the end of the next base, or to the end of the chain; returns the
+    /// last revision of the newest chain that has a base.
     private func replayAll() -> Int64? {
         do throws(ArchiveError) {
             var newest: Int64?

@@ -49,7 +49,7 @@ extension MemberProcess {
 }
 
 extension SimulatedNode {
-    /// The machine's clocks: the wall clocks of the machines are seconds apart, so the time jumps with leader changes.
+    /// Reads this machine's clocks; wall clocks differ by seconds between machines, so a leader change makes time jump.
     func clocks(at moment: Moment) -> ClockReading {
         let milliseconds = Int64(moment.microseconds / 1000)
         let start = RevisionClock.plausibleSeconds.lowerBound + Int64(machine * 2 % 5)

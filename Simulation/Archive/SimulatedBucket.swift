@@ -1,12 +1,12 @@
 // SimulatedBucket.swift: a bucket in memory that has outages, and finishes some uploads late.
-// Belongs here: objects and their faults. Never here: what is checked (ArchiveChecker.swift).
+// Belongs here: objects and their faults. Never here: checking the archive (ArchiveChecker.swift).
 
 @testable import Member
 
 /// The archive of one world.
 final class SimulatedBucket: ArchiveStore {
     let location = "bucket/"
-    /// Whether requests may fail; false during the checker's reads and after the world is healed.
+    /// Whether requests may fail; false during the checker's reads and after the clients have stopped.
     var hasFaults = true
     private unowned(unsafe) let world: World
     private var random: RandomStream

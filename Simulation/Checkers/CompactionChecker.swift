@@ -135,8 +135,8 @@ package struct CompactionChecker {
         case .futureRevision:
             guard operation.isLinearizable else { return nil }
             let known = knowledge.newest(before: operation.invoked)?.revision ?? 1
-            // A transaction's reads precede its own revision, so even the current revision plus one is in the future.
             if case .compact(let revision) = operation.request, revision > known { return nil }
+            // A transaction's reads precede its own revision, so even the current revision plus one is in the future.
             if requestedRevisions.contains(where: { $0 > known }) { return nil }
             return violation(
                 operation, "was rejected as a future revision, but \(known) was reached")
@@ -144,7 +144,8 @@ package struct CompactionChecker {
         }
     }
 
-    /// The explicit revisions that a request reads at; given a response, only those of the branch taken.
+    /// The explicit revisions that a request reads at; given a response, only those of the branch taken, without nested
+    /// transactions.
     private static func historicalReads(_ request: Request, _ body: ResponseBody?) -> [Int64] {
         switch request {
         case .range(let read): read.revision > 0 ? [read.revision] : []

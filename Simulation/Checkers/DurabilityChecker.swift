@@ -1,8 +1,8 @@
-// DurabilityChecker.swift: whether the content at the end shows every acknowledged write.
+// DurabilityChecker.swift: checks that the members' final contents reflect every acknowledged write.
 // Belongs here: the last acknowledged change of each key. Never here: the order of all calls.
-// Why: it is independent of the replay, so that a bug in one checker cannot hide a lost write from both.
+// Why: this check is independent of `RevisionReplay`, so that a bug in the replay cannot hide a lost write.
 
-/// Compares final contents with what was acknowledged.
+/// Compares final contents with the last acknowledged write of each key.
 package struct DurabilityChecker {
     /// The last acknowledged change of a key.
     private struct LastWrite {

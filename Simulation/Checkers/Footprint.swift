@@ -1,6 +1,6 @@
 // Footprint.swift: which keys a call may read or write.
 // Belongs here: sets of key numbers. Never here: the search that uses them (RevisionReplay+Gaps.swift).
-// Why: only a different guess that involves the same keys can resolve a contradiction about those keys.
+// Why: after a contradiction about some keys, the search needs to revisit only the guesses that involve those keys.
 
 /// A set of key numbers, stored as sorted, non-adjacent ranges.
 struct Footprint: Equatable {

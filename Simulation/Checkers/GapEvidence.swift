@@ -1,18 +1,19 @@
 // GapEvidence.swift: evidence about gaps, the revisions that no write response claims.
 // Belongs here: hints from responses and watch events. Never here: choosing a writer (RevisionReplay+Gaps.swift).
-// Why: some client observes almost every write whose response was lost, which makes a search unnecessary.
+// Why: some client observes almost every write whose response was lost, which leaves few candidates to search.
 
 /// The facts about gaps that follow from responses and watch events.
 struct GapEvidence {
     /// The observed change of a key at a revision.
     enum Trace: Equatable {
-        /// The key was put with this content; `touched` is a put whose value was not observed.
+        /// The key was put with this content.
         case put(KeyValue)
+        /// The key was put, but its value was not observed.
         case touched
         case deleted
     }
 
-    /// The revisions after `since`, at which the key was written, up to and including `through`.
+    /// The revisions from `since + 1` through `through`, where `since` is a revision at which the key was written.
     private struct RevisionSpan {
         let since: Int64
         var through: Int64
@@ -115,7 +116,8 @@ struct GapEvidence {
             guard delete.previous else { return }
             for item in previous { read(item, through: revision - 1, hasValue: true) }
         default:
-            // A transaction may return its own writes, so its results yield traces but no unchanged spans.
+            // A transaction's results may precede or follow its own writes. They show when a key was written, but not
+            // until which revision the key stayed unchanged.
             readTraces(body)
         }
     }

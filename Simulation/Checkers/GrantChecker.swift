@@ -1,6 +1,6 @@
 // GrantChecker.swift: checks that users were allowed exactly the requests that they had permission for.
 // Belongs here: the checks. Never here: recording (Clients/UserClient.swift, Clients/AdminClient.swift).
-// Source: Rules.md A5-A8: permissions are checked in the order of the log, reads against the state they read.
+// Source: Rules.md A5-A8. A write is authorized at its position in the log, and a read on the state that it reads.
 //
 // Auth changes create no revision, but their responses carry the store's revision at their log position. Any response
 // with a higher revision is therefore ordered after the change, however close the two were in time.
@@ -15,7 +15,7 @@ package struct GrantChecker {
             + history.suspectLogins.compactMap { checker.check($0) }
     }
 
-    /// Half the minimum token lifetime, to allow for clock error.
+    /// How long after a login its token must be accepted: half the token TTL of 300 s, to allow for clock error.
     private static let loginMicroseconds: UInt64 = 150_000_000
 
     private func check(_ login: GrantHistory.SuspectLogin) -> Violation? {

@@ -1,5 +1,5 @@
 // KeyTable.swift: numbers the keys of a history in sorted order.
-// Belongs here: numbering. Never here: what the keys hold (ModelStore.swift).
+// Belongs here: numbering. Never here: values and versions (ModelStore.swift).
 // Why: key spans become integer ranges and the store an array, which makes a million calls cheap to check.
 
 /// All keys that a history may write, each with its number.
@@ -46,7 +46,7 @@ package struct KeyTable: Sendable {
         }
     }
 
-    /// A key's number; nil if no request writes the key.
+    /// A key's number; nil if no request puts the key.
     package func number(of key: [UInt8]) -> Int? {
         var slot = Self.hash(key) & (slots.count - 1)
         while slots[slot] >= 0 {

@@ -1,4 +1,4 @@
-// LeaseChecker.swift: whether leases live as long as promised, and no longer than allowed.
+// LeaseChecker.swift: checks that leases expire neither early nor too late.
 // Belongs here: checking expiry times and reported TTLs. Never here: which keys a lease had (RevisionReplay.swift).
 // Source: Rules.md L1 to L4, L6, L7, L10, P3. Unknown outcomes and reused lease IDs only make the checker more lenient.
 

@@ -108,7 +108,7 @@ package struct LeaseTimeline: Sendable {
         lifetimes[id]?[position].mayLiveUntil = max(grants[position].mayLiveUntil, may)
     }
 
-    /// The earliest time at which the server can have responded to a call; the response was true then or later.
+    /// The earliest time at which the server can have responded to a call; a response describes no earlier state.
     package func earliestResponseTime(to operation: Operation) -> UInt64 {
         max(operation.invoked, terms.earliestResponseTimes[operation.number] ?? 0)
     }
@@ -131,11 +131,13 @@ package struct LeaseTimeline: Sendable {
     }
 
     /// Whether the ID may have been granted more than once, so that its expiries cannot be told apart.
+    ///
+    /// Conservatively also true if no grant was acknowledged, or if a keepalive had an unknown outcome.
     package func mayBeReused(_ lease: Int64) -> Bool {
         uncertainSince[lease] != nil || lifetimes[lease]?.count != 1
     }
 
-    /// The granted TTL in seconds; nil if the ID may have been granted more than once.
+    /// The granted TTL in seconds; nil if `mayBeReused` holds for the lease.
     package func timeToLive(of lease: Int64) -> Int64? {
         mayBeReused(lease) ? nil : lifetimes[lease]?.first?.ttl
     }

@@ -2,9 +2,10 @@
 // Belongs here: the order by revisions, and real time. Never here: replaying (RevisionReplay).
 // Source: Herlihy and Wing (1990); Rules.md G2, G5, G7, G20.
 //
-// A write's response carries its revision, so the order of writes needs no search, and replaying it costs O(n log n). A
-// read is ordered after the write of its revision. The order respects real time if no call precedes one that completed
-// before it began. Only unclaimed revisions need a search, among calls with unknown outcomes and lease expiries.
+// A write's response claims a revision, so acknowledged writes are ordered without a search, and replaying them costs
+// O(n log n). A read is ordered after the write of its revision. Real time requires that A precedes B if A completed
+// before B began. Only gaps, the revisions that no response claims, need a search: each comes from a call with an
+// unknown outcome, a lease revocation or a lease expiry.
 
 /// Checks the puts, reads, deletes and transactions of a history.
 package struct LinearizabilityChecker {
@@ -147,7 +148,7 @@ package struct LinearizabilityChecker {
         return false
     }
 
-    /// Checks that no call is ordered before a call that completed before it began.
+    /// Checks each write and linearizable call against the newest revision that any client had seen when it began.
     private func checkRealTime(_ owners: [Int?]) -> [Violation] {
         var violations: [Violation] = []
         for (position, operation) in history.operations.enumerated() {

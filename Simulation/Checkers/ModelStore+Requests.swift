@@ -4,7 +4,10 @@
 // Source: Rules.md R1 to R8, P1 to P5, D1 to D3, T1 to T13, L2.
 
 extension ModelStore {
-    /// Executes a request, creating a revision if it writes; returns nil and changes nothing if etcd would reject it.
+    /// Executes a request, creating a revision if it changes a key.
+    ///
+    /// Returns nil and changes nothing for a read of a future revision, for `ignoreValue` or `ignoreLease` on a missing
+    /// key, and for lease calls other than revocations. The model does not track compaction or which leases exist.
     mutating func perform(_ request: Request) -> ResponseBody? {
         let start = mark
         let body: ResponseBody? =

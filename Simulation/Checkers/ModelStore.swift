@@ -1,5 +1,5 @@
 // ModelStore.swift: a reference store that keeps every version and can undo its newest revisions.
-// Belongs here: versions and the journal. Never here: what calls do (ModelStore+Requests.swift).
+// Belongs here: versions and the journal. Never here: executing requests (ModelStore+Requests.swift).
 // Source: Rules.md S1, S2. Invariant: the versions of a key are in order of their revisions.
 
 /// The store that histories are replayed on.

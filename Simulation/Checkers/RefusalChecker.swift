@@ -5,7 +5,7 @@
 
 @testable import Etcd
 
-/// The times, in microseconds, from which calls may be rejected for lack of space; nil if space never ran out.
+/// The shortages of a run that justify rejections; times are in microseconds, and nil if the shortage never occurred.
 package struct Shortage: Hashable, Sendable {
     /// When a disk filled up or the quota was exceeded, after which puts and lease grants may be rejected.
     package var ofSpace: UInt64?
@@ -25,7 +25,8 @@ package struct RefusalChecker {
     private let shortage: Shortage
     /// Keys that a call with an unknown outcome or a lease expiry may have changed, and so may be absent at any time.
     private let uncertainKeys: Footprint
-    /// For each revision, the earliest invocation of a call that created it or a later revision.
+    /// For each revision from 2 on, the earliest invocation among the writers of that and all later revisions; an
+    /// expiry counts as time 0.
     private var earliest: [UInt64] = []
 
     package init(_ linearization: Linearization, shortage: Shortage = Shortage()) {

@@ -1,6 +1,7 @@
 // RequestForm.swift: properties of a request that do not depend on the store.
 // Belongs here: validity, resource needs. Never here: whether a rejection was justified (RefusalChecker.swift).
-// Source: Rules.md R1, P4, L1, T5 to T7, T14. A doubtful request counts as malformed, so its rejection is accepted.
+// Source: Rules.md R1, P4, L1, T5 to T7, T14. The limits here are stricter than etcd's, so the checker accepts the
+// rejection of a borderline request.
 
 extension Request {
     /// A transaction with at most this many comparisons and operations is never too large (T6).

@@ -8,7 +8,7 @@ package struct RevisionKnowledge: Sendable {
     package struct Observation: Sendable {
         package let at: UInt64
         package let revision: Int64
-        /// The operation's number; nil if a watch saw it.
+        /// The number of the operation that returned the revision; nil for a watch response.
         package let operation: Int?
     }
 

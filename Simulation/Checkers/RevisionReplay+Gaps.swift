@@ -15,7 +15,7 @@ extension RevisionReplay {
         var candidates: ArraySlice<Candidate>
         /// The keys that any candidate reads or writes.
         var footprint: Footprint
-        /// The keys of all contradictions that were found after this guess.
+        /// The keys of all contradictions that made the search jump back to this guess.
         var conflict = Footprint()
         /// The history index of the call that is currently assumed; nil for an expiry.
         var call: Int?
@@ -43,7 +43,8 @@ extension RevisionReplay {
             if let call = guess.call { usedCalls.remove(call) }
             guess.call = nil
             guard guess.footprint.overlaps(keys) else { continue }
-            // If watches show the whole revision, another candidate has the same effect and only frees a call.
+            // If watches show the whole revision, all candidates have the same effect. Switching only frees the assumed
+            // call, which can explain a later revision but cannot correct a wrong response.
             if !isUnexplained, watches?.determines(guess.revision) == true { continue }
             guess.conflict.formUnion(keys)
             guesses.append(guess)
@@ -136,8 +137,8 @@ extension RevisionReplay {
         let expiryCandidates = expiries(at: revision, deadline, traces)
         if !expiryCandidates.isEmpty || !revokes.isEmpty { ranges += leasedKeys.ranges }
         footprint = Footprint(ranges)
-        // For an unobserved revision, try expiries before arbitrary calls. Otherwise a missed expiry would show only at
-        // the next read of its keys, after as many guesses as there are calls with unknown outcomes.
+        // For an unobserved revision, try expiries before arbitrary calls. Otherwise the search could assume each call
+        // with an unknown outcome in turn, and notice the missed expiry only at the next read of the lease's keys.
         guard traces.isEmpty else {
             return (revokes + wanted + calls).map { .call($0) } + expiryCandidates
         }

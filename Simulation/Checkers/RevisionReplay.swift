@@ -1,7 +1,7 @@
 // RevisionReplay.swift: replays a history revision by revision, backtracking after a wrong guess.
 // Belongs here: the replay loop, comparing responses. Never here: guesses (RevisionReplay+Gaps.swift).
-// Why: only unclaimed revisions need a guess. A contradiction jumps back to the last guess that involves the
-// conflicting keys (backjumping), skipping unrelated guesses.
+// Why: the writer must be guessed only for a revision that no response claims. After a contradiction, the search jumps
+// back to the last guess that involves the conflicting keys (backjumping), skipping unrelated guesses.
 
 /// The search for the cause of every revision, with the model store that results.
 struct RevisionReplay {
@@ -37,7 +37,7 @@ struct RevisionReplay {
     private(set) var writers: [Linearization.Writer] = []
     var guesses: [Guess] = []
     var usedCalls: Set<Int> = []
-    /// The number of calls tried so far, which is capped so that hopeless searches terminate.
+    /// The number of writes and expiries tried so far, which is capped so that hopeless searches terminate.
     var trials = 0
 
     init(
@@ -81,7 +81,8 @@ struct RevisionReplay {
         leasedKeys = Footprint(leased)
     }
 
-    /// Replays the whole history; returns nil on success, or else the contradiction at the highest revision.
+    /// Replays the whole history; returns nil on success, `undecided` if the search is abandoned, or else the
+    /// contradiction at the highest revision.
     mutating func run() -> Violation? {
         let trialsMax = 20 * owners.count + 1_000_000
         var furthest: Contradiction?
@@ -123,7 +124,7 @@ struct RevisionReplay {
         return contradiction(operation, expected: body, at: revision)
     }
 
-    /// Compares the responses of all calls that read at `revision` with the model.
+    /// Compares the model with the watches, and with the responses that carry `revision` without claiming it.
     private mutating func checkReaders(at revision: Int64) -> Contradiction? {
         if let key = watches?.contradiction(store) {
             return Contradiction(

@@ -194,7 +194,7 @@ package struct TreeChecker {
 
     // MARK: order and waits
 
-    /// Checks that a call that began after another completed is ordered after it.
+    /// Checks that the order of indexes respects real time, and that each write's response equals its event.
     private mutating func checkOrder() {
         // A read or an error is ordered just after the change whose index it reports.
         let known = history.calls.compactMap { call -> (position: Int64, call: TreeHistory.Call)? in

@@ -20,7 +20,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case undecided
         /// A call that was rejected without a valid reason.
         case refusal
-        /// A request below the compacted revision succeeded, or one above it failed as compacted (R8, C1).
+        /// A read or compaction wrongly succeeded, or wrongly failed as compacted or as a future revision (R8, C1).
         case compaction
         case watchOrder = "watch-order"
         case watchDuplicate = "watch-duplicate"

@@ -31,7 +31,8 @@ package struct WatchChecker {
         var next: Int64 = 0
         /// The start revision of the current attempt; 0 for "from now".
         var start: Int64 = 0
-        /// The earliest revision at which a watch "from now" may start; nil once a response shows the actual start.
+        /// The earliest revision at which a watch "from now" may start; nil for any other watch, and after the first
+        /// event or progress notification.
         var floor: Int64?
         var lastRevision: Int64 = 0
         var progressed: Int64 = 0
@@ -130,8 +131,8 @@ package struct WatchChecker {
             }
         }
 
-        /// Handles a stream that broke between fragments; earlier revisions must be complete, and this one is due
-        /// again.
+        /// Handles a stream that broke between the fragments of `revision`: earlier revisions must be complete, and the
+        /// next attempt must deliver `revision` again.
         mutating func processPartial(of revision: Int64) {
             guard revision > next else { return }
             checkNoneMissing(through: revision - 1, .watchMissing, "before a part of \(revision)")

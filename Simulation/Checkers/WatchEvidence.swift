@@ -1,6 +1,6 @@
 // WatchEvidence.swift: the contents of each revision according to the watches, assuming that they are correct.
 // Belongs here: observed changes, and the ranges that watches fully cover. Never here: checking watches.
-// Why: the replay prefers guesses that agree with the watches, and falls back to calls alone only if there are none.
+// Why: the replay prefers guesses that agree with the watches, and ignores the watches only if no such guesses fit.
 
 /// Changes by revision as watches report them.
 struct WatchEvidence {
@@ -72,7 +72,7 @@ struct WatchEvidence {
         return from <= through ? (from, through) : nil
     }
 
-    /// Merges adjoining coverages of the same keys, which shrinks the list because watches share few spans.
+    /// Merges adjoining coverages with equal keys and filters; few remain, because watches use few distinct spans.
     private mutating func merge() {
         func order(_ coverage: Coverage) -> (Int, Int, Int, Int64) {
             let filters = (coverage.noPut ? 1 : 0) + (coverage.noDelete ? 2 : 0)

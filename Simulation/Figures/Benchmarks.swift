@@ -1,6 +1,6 @@
 // Benchmarks.swift: workloads that measure the simulator's speed.
 // Belongs here: the three workloads. Never here: timing and output (Run/BenchmarkReport.swift).
-// Source: the performance numbers in Documentation/internals/Simulation.md.
+// Results: Documentation/reference/Benchmarks.md, "Simulator performance".
 
 /// Benchmark workloads; the caller times them.
 public enum Benchmarks {
@@ -20,7 +20,7 @@ public enum Benchmarks {
         faults all
         """
 
-    /// Runs one seed with complete members.
+    /// Runs one seed of the fixed scenario, in which each member runs the whole server.
     public static func wholeServer(seed: UInt64) throws(ScenarioError) -> RunResult {
         SimulationRun.world(try ScenarioParser.parse(text, file: "figures"), seed: seed).result
     }

@@ -65,7 +65,7 @@ struct RaftOnlyCluster {
         }
     }
 
-    /// Steps a node; saves and applies complete immediately.
+    /// Gives a node one input; persisting and applying entries take no virtual time.
     private mutating func step(_ input: Input, _ machine: Int, _ events: inout Events) {
         steps += 1
         let effects = nodes[machine].step(input)

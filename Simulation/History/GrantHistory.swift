@@ -27,7 +27,7 @@ package struct GrantHistory: Sendable {
         package var revokedAt: UInt64?
         /// The store revision when the revocation took effect; any higher revision is after the revocation.
         package var revokedRevision: Int64?
-        /// Whether a grant request had an unknown outcome and may still be applied.
+        /// Whether an attempt to grant had an unknown outcome, and so may still be applied after the revocation.
         package var isUncertain = false
 
         package init(user: Int, kind: Kind, span: KeySpan) {

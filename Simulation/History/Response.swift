@@ -67,6 +67,6 @@ public enum Refusal: Hashable, Sendable {
     case leaseExists
     /// "key not found": a put with `ignoreValue` or `ignoreLease` on a missing key (P4).
     case keyNotFound
-    /// Any other error, such as overload, a full store, no leader or an invalid request.
+    /// Any other error that rules out an effect, such as a full store, a denied permission or an invalid request.
     case other(String)
 }

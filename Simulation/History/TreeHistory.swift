@@ -64,7 +64,7 @@ package struct TreeHistory: Sendable {
     package struct Event: Sendable {
         package var index: Int64
         package var body: [UInt8]
-        /// When the event first became visible on any member.
+        /// When `TreeRecorder` first saw the event, which is an upper bound on the time of the change.
         package var seen: UInt64
     }
 

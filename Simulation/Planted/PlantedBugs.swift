@@ -1,5 +1,6 @@
-// PlantedBugs.swift: the name and description of every planted bug.
-// Belongs here: the list for all modules. Never here: the faulty code, which is in the module that it affects.
+// PlantedBugs.swift: the name and description of every planted bug that `--plant` can enable.
+// Belongs here: the cases of `RaftBug`, `StorageBug` and `ServerBug`. Never here: the faulty code, which is in the
+// module that it affects.
 
 #if SIMULATION
     import Raft
@@ -29,7 +30,7 @@ public struct PlantedBug: Sendable {
         #endif
     }
 
-    /// Enables a bug for worlds started from now on; nil disables all bugs.
+    /// Makes `bug` the only enabled bug of the process, or disables all if nil; call this while no world is running.
     public static func plant(_ bug: PlantedBug?) {
         #if SIMULATION
             let name = bug?.name ?? ""

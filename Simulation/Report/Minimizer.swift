@@ -1,5 +1,5 @@
 // Minimizer.swift: removes from a failing run everything that the failure does not need.
-// Belongs here: the search. Never here: what can be removed (RunChange.swift).
+// Belongs here: the search. Never here: the removable parts of a run (RunChange.swift).
 // Source: delta debugging (Zeller, Hildebrandt 2002): remove everything, then halves, down to single items.
 //
 // Removing a fault leaves the other faults unchanged (FaultPlan.swift). Removing an operation changes all later ones,
@@ -7,7 +7,7 @@
 
 /// Shrinks failing runs.
 public enum Minimizer {
-    /// The default limit on runs after the first; takes seconds, or about a minute if few of them fail.
+    /// The default limit on the number of variants to try.
     public static let runsMax = 200
 
     /// Returns the smallest variant found in which the seed still violates the same rule.

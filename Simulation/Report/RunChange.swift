@@ -15,7 +15,7 @@ public struct RunChange: Equatable, CustomStringConvertible {
     var faults: [FaultChoice]?
     /// The client operations to keep, numbered from 0 in start order; nil for all.
     ///
-    /// If nothing is omitted, these match the numbers in the trace until the fault phase ends.
+    /// The trace shows an operation's number as `operations=N`.
     var operations: [ClosedRange<Int>]?
     /// The workloads to keep, by index in the scenario; nil for all.
     var workloads: [Int]?

@@ -13,7 +13,7 @@ public struct RunResult {
     public let steps: UInt64
     /// The elapsed virtual time.
     public let microseconds: UInt64
-    /// The numbers of client operations started and completed.
+    /// The number of operations in the history, and how many of them succeeded.
     public let operations: (begun: Int, answered: Int)
     /// The index of the newest committed entry.
     public let entries: UInt64
