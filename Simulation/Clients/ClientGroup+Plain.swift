@@ -1,4 +1,4 @@
-// ClientGroup+Plain.swift: calls any gRPC method by its path, for services that the history does not model.
+// ClientGroup+Plain.swift: calls any unary gRPC method by its path, for services that the history does not model.
 // Belongs here: the public API. Never here: the call itself (ClientGroup.swift).
 
 @testable import Calls

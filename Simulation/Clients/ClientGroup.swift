@@ -18,9 +18,11 @@ public protocol SimulatedClient: AnyObject {
 
 /// The clients of one world.
 public final class ClientGroup {
-    /// The client number of the probes that check whether a healed cluster serves requests.
+    /// The client number of the simulator's own operations, such as liveness probes, which `--only` never excludes.
     static let prober = 1000
-    /// Delays the rejection of an excluded operation, so that a client without think time cannot loop at one instant.
+    /// The delay before an operation that `--only` excludes is refused.
+    ///
+    /// Without a delay, a client that has no think time would loop forever at one virtual instant.
     private static let refusalMicroseconds: UInt64 = .milliseconds(10)
 
     unowned(unsafe) let world: World
@@ -41,7 +43,7 @@ public final class ClientGroup {
     private(set) var completedCount = 0
     /// The number of operations begun, including those excluded from the run but not the prober's.
     private(set) var startedCount = 0
-    /// The newest revision that any client has seen.
+    /// The highest revision in a response to `run`; watch events do not count.
     public private(set) var newestRevision: Int64 = 0
     lazy var operators = Operators(world: world)
 
@@ -98,7 +100,7 @@ public final class ClientGroup {
         links.begin(client)
     }
 
-    /// The owner of the continuous backup; nil if the world has none.
+    /// The client that holds and checks the bucket of the continuous backup; nil if the world has no such backup.
     var archive: ArchiveChecker? { clients.lazy.compactMap { $0 as? ArchiveChecker }.first }
 
     func stop() { clients.forEach { $0.stop() } }
@@ -113,7 +115,7 @@ public final class ClientGroup {
         for case let client as WatchClient in clients { client.requireRevision(revision) }
     }
 
-    /// Makes every watch request a progress notification.
+    /// Makes every watch client send progress requests until a response reports at least `revision`.
     func requestProgress(reaching revision: Int64) {
         for case let client as WatchClient in clients {
             client.requestProgress(reaching: revision)
@@ -230,7 +232,8 @@ public final class ClientGroup {
     /// Sends a request and records it in the history, so that the checkers verify the response.
     ///
     /// - Parameters:
-    ///   - client: the client's number in violations and the trace; a scenario's own clients count from 0.
+    ///   - client: the client's number in violations and the trace. The clients of the scenario's workloads are
+    ///     numbered from 0, so choose a higher number, such as 100.
     ///   - machine: the index of the target machine; any member accepts any request.
     ///   - timeout: the microseconds after which the client gives up and the outcome is unknown.
     ///   - done: called once with the outcome.
@@ -294,8 +297,8 @@ public final class ClientGroup {
 
     /// The earliest time at which the leader can have sent the keepalive response that arrives now; nil if unknown.
     ///
-    /// The time is unknown if the member forwarded the request, was paused, or an election occurred meanwhile. The
-    /// response may then have been delayed in transit, and a new leader counts the TTL from its election.
+    /// The time is unknown if the member is not the leader, or if a pause or a client fault may have delayed the
+    /// response. It is also unknown after an election, because a new leader counts the TTL from its election.
     private func earliestResponseTime(of machine: Int, requestedAt: Moment) -> UInt64? {
         let node = world.nodes[machine]
         guard world.lastElectionTime < requestedAt, node.pausedUntil <= requestedAt,

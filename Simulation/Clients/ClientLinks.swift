@@ -25,7 +25,7 @@ final class ClientLinks {
     private let isEnabled: Bool
     /// The state of each client, in the order in which the clients were added.
     private var states: [ClientState] = []
-    /// The client whose code is running; nil outside client code.
+    /// The index of the client whose code is running; nil outside client code, and always nil unless `isEnabled`.
     private(set) var current: Int?
 
     init(world: World) {

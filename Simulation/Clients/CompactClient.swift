@@ -30,7 +30,9 @@ final class CompactClient: SimulatedClient {
         }
     }
 
-    /// Requests a format change, or a defragmentation that replaces stale bases; the response is ignored.
+    /// Makes the leader rewrite stored values, by a format change or a defragmentation; the response is ignored.
+    ///
+    /// A defragmentation replaces the delta bases whose own versions have been compacted.
     private func rewrite() {
         let version = random.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
         let request = FormatRequest.with { $0.version = version }

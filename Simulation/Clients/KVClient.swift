@@ -92,7 +92,7 @@ final class KVClient: SimulatedClient {
         return put
     }
 
-    /// Returns bytes that are varied enough to be stored uncompressed.
+    /// Returns bytes that cycle through all 256 values, so that `ValueCodec.looksRandom` holds for many sizes.
     private static func noise(_ size: Int, _ count: Int) -> [UInt8] {
         (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
     }
@@ -142,7 +142,7 @@ final class KVClient: SimulatedClient {
             failure: [.range(inner()), .deleteRange(DeleteRange(KeySpan(name(second))))])
     }
 
-    /// Returns a read for use inside a transaction, which is never serializable.
+    /// Returns a random read for a step of a transaction, with `serializable` off.
     private func inner() -> RangeRead {
         var read = range()
         read.serializable = false
@@ -161,7 +161,7 @@ final class KVClient: SimulatedClient {
                 span, relation, .modRevision(max(0, world.clients.newestRevision - number)))
         case 2: return Compare(span, relation, .createRevision(0))
         case 3: return Compare(span, relation, .lease(0))
-        // Values begin with the number of the client that wrote them.
+        // A value begins with its writer's client number, so stored values sort on both sides of this operand.
         default: return Compare(span, relation, .value(Array("\(self.number).5".utf8)))
         }
     }

@@ -19,9 +19,9 @@ final class MembershipOperator {
     /// The name of the StatefulSet that the members belong to.
     private static let statefulSet = "n"
     static func podName(_ machine: Int) -> String { "\(statefulSet)-\(machine)" }
-    /// How long a command waits for responses, and between two rounds.
+    /// How long `martlet bootstrap` waits for the responses to its probes, and the pause before other requests retry.
     private static let roundMicroseconds: UInt64 = .milliseconds(500)
-    /// How long a terminating machine waits for its member to leave the cluster.
+    /// How long a terminating machine waits for its member to leave; it waits longer while `canLose` is false.
     private static let timeoutMicroseconds: UInt64 = .seconds(20)
 
     unowned(unsafe) let world: World
@@ -75,7 +75,7 @@ final class MembershipOperator {
             switch BootstrapStep(responses, token: "") {
             case .done, .noQuorum: return finishBootstrap()
             case .propose(let proposals): proposals.forEach { send($0, from: machine) }
-            // The obstacle may be temporary, because a machine that lost its disk is restarted.
+            // Retry even after a refusal, which may last only until a machine that lost its disk has restarted.
             case .wait, .refuse: break
             }
             bootstrap(from: machine, rounds: rounds - 1)
@@ -200,7 +200,8 @@ final class MembershipOperator {
 
     /// Whether the cluster stays available and loses no data without `node`.
     ///
-    /// A learner may be promoted at any time, so it needs more than one voter: a cluster of two cannot lose either.
+    /// A learner can be lost only if there are at least two voters. It may be promoted at any time, and a cluster of
+    /// two voters has no quorum without it.
     private func canLose(_ node: SimulatedNode) -> Bool {
         guard let raft = world.clients.operators.leader?.process?.replica.node else { return false }
         let own = MemberID(node.identity.memberID)

@@ -1,5 +1,6 @@
 // Operators.swift: simulated administrators who change the membership and transfer leadership.
-// Belongs here: requests of the Cluster and Maintenance services, new machines, new flags. Never here: when (Faults/).
+// Belongs here: requests of the Cluster and Maintenance services, adding and losing machines, raising the quota.
+// Never here: the timing of these actions (Faults/).
 // Source: Rules.md K1 to K8, M9; a member is added as a voter, or as a learner that is promoted later.
 
 import Raft

@@ -7,7 +7,7 @@ import Storage
 @testable import Member
 @testable import Services
 
-/// Records each change as soon as it is visible on any member.
+/// Polls all members, and records each change at the first poll that finds it on any of them.
 final class TreeRecorder: SimulatedClient {
     private unowned(unsafe) let world: World
     private var next: Int64 = 0

@@ -83,7 +83,8 @@ final class UserClient: SimulatedClient {
 
     /// Discards a token that a member rejected, so that the client logs in again.
     ///
-    /// - Parameter isLocal: the call used local state, which may have auth enabled but not yet include the login.
+    /// - Parameter isLocal: whether the member checked the token against its local state. A lagging member may not have
+    ///   applied the login yet, so such a rejection is not suspect.
     private func loseToken(isLocal: Bool) {
         token = nil
         if !isLocal { recordSuspectLogin(loginRequestedAt, hasWrongPassword: false) }

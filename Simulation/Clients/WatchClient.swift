@@ -97,7 +97,7 @@ final class WatchClient: SimulatedClient {
         machine = world.clientRandom.below(world.nodes.count)
         stream += 1
         let generation = stream
-        // Kubernetes always requires a leader.
+        // Half of the streams require a leader, as all streams of Kubernetes do.
         let needsLeader = random.chance(percent: 50)
         call = world.clients.call(
             machine, .watch, createRequest(of: 0), needsLeader: needsLeader
@@ -200,7 +200,7 @@ final class WatchClient: SimulatedClient {
 
     private func note(_ response: DecodedWatchResponse) {
         guard response.watchID > 0 else {
-            // A rejected watch has no ID.
+            // A response without a watch ID is either a rejected create request or the response to a progress request.
             if response.canceled { return handleRejection() }
             awaitsProgress = awaitsProgress && response.revision < wantedProgress
             // The member was behind, or merged this request with an earlier one, so ask again.

@@ -16,7 +16,7 @@ struct DiskFaults: Equatable {
     var syncMicroseconds: UInt64 = 300
     /// The latency of a read on the replica's thread; 0 if negligible.
     var readMicroseconds: UInt64 = 0
-    /// The rate of syncs that stall for `stallMicroseconds`.
+    /// The rate of log syncs that stall for `stallMicroseconds`.
     var stalls: UInt64 = 0
     var stallMicroseconds: UInt64 = 0
 

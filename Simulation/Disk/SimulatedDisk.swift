@@ -34,7 +34,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     private(set) var syncMicrosecondsMax: UInt64 = 0
     /// Whether errors or a capacity limit were ever enabled, or a bit was flipped.
     private var isSuspect = false
-    /// Whether the disk has never been faulty and no power loss is pending.
+    /// Whether the disk has never been faulty and no power loss is pending; a slow disk counts as healthy.
     var isHealthy: Bool { !isSuspect && operationsLeft == nil }
     /// The number of mutations that succeed before the power fails; nil if no power loss is pending.
     var operationsLeft: Int?

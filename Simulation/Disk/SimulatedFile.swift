@@ -21,7 +21,7 @@ final class SimulatedInode {
     private var failedSectors: [(sector: Int, bytes: [UInt8])] = []
     /// Byte ranges that differ from what was last written.
     private(set) var corruptRanges: [Range<Int>] = []
-    /// Corrupt ranges overwritten since the last sync; a power loss makes them corrupt again.
+    /// Corrupt ranges overwritten since the last sync; a power loss or a failed sync makes them corrupt again.
     private var overwrittenCorruptRanges: [Range<Int>] = []
     /// For each sector, the sync `round` in which it was last marked dirty.
     private var notedIn: [UInt32] = []
@@ -119,7 +119,7 @@ final class SimulatedInode {
         sync()
     }
 
-    /// Flips bits both in the page cache and on the medium.
+    /// Flips bits in place, as if on the medium; the saved durable contents of an unsynced sector stay unchanged.
     func flip(_ offset: Int, mask: UInt8) {
         precondition(offset < size, "no byte \(offset) in \(size)")
         bytes.storeBytes(
@@ -128,7 +128,7 @@ final class SimulatedInode {
         markCorrupt(offset..<offset + 1)
     }
 
-    /// Marks a range as corrupt until all of it is rewritten and synced.
+    /// Marks a range as corrupt until a single write or truncation covers all of it.
     func markCorrupt(_ range: Range<Int>) { corruptRanges.append(range) }
 
     private func hideCorruption(within range: Range<Int>) {

@@ -78,9 +78,10 @@ extension FaultPlan {
             > Self.bootstrapEntriesMax
     }
 
-    /// Whether every active machine except `lost` has evidence that the cluster exists.
+    /// Whether every active machine except `lost` has log entries beyond those of the bootstrap.
     ///
-    /// A member with only the bootstrap entries has no such evidence, so it would count as lost too.
+    /// A member with only the bootstrap entries may not know that the bootstrap completed, and then cannot tell a peer
+    /// without data that the cluster exists.
     func isBootstrapped(without lost: SimulatedNode) -> Bool {
         world.nodes.allSatisfy { $0 === lost || $0.isRetired || hasClientEntries($0) }
     }
@@ -140,7 +141,7 @@ extension FaultPlan {
             && other.process?.replica.corruption == nil
     }
 
-    /// More than any run writes.
+    /// A log retention that exceeds the bytes written in any run, so that no entry is ever dropped.
     private static let wholeLogBytes = 64 << 20
 
     /// Corrupts a few pages on any machine, provided that another machine has them intact.

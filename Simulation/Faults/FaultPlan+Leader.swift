@@ -11,7 +11,7 @@ extension FaultPlan {
             2 * (failedLeaders.count + 1) < world.nodes.count
         else { return }
         failedLeaders.append(leader.machine)
-        // A member needs a moment to rejoin.
+        // Count the member as failed for another 500 ms, to give it time to rejoin.
         until(duration + .milliseconds(500)) { [self] in
             failedLeaders.removeAll { $0 == leader.machine }
         }

@@ -15,7 +15,7 @@ extension FaultPlan {
         let kind = random.pick(PermanentFault.allCases) ?? .down
         let resets = random.chance(percent: 50)
         let others = world.nodes.indices.filter { $0 != node.machine }
-        // Record the maximum duration of the liveness check; `healPermanentFaults` may end the fault earlier.
+        // The real duration is not known yet, so give the trace and the timeline the liveness deadline instead.
         recordFault(.brokenForGood, [node.machine], world.setup.livenessMicroseconds)
         world.note(
             .fault, node.machine, UInt64(FaultKind.brokenForGood.rawValue), 0, "permanent: \(kind)")

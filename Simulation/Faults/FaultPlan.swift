@@ -1,5 +1,5 @@
 // FaultPlan.swift: schedules, injects and heals the faults of a run.
-// Belongs here: choosing victims. Elsewhere: disk, process, client, leader and permanent faults (FaultPlan+*.swift).
+// Belongs here: the schedule, network faults, crashes and power losses. Elsewhere: other faults (FaultPlan+*.swift).
 // Never here: the effect of a fault on a component (Disk/, Network/, Node/).
 
 import Synchronization
@@ -78,8 +78,8 @@ final class FaultPlan {
 
     /// Schedules a rule's next fault, which in turn schedules the following one.
     ///
-    /// Each occurrence has its own PRNG, so omitting other faults does not change it. Only delayed effects, such as the
-    /// next crash of a crash loop, use the shared `faultRandom`.
+    /// Each occurrence has its own PRNG, so its draws stay the same when the minimizer omits other faults. Only delayed
+    /// effects, such as the next crash of a crash loop, use the shared `faultRandom`.
     private func schedule(_ rule: FaultRule, at ruleIndex: Int, round: UInt64) {
         // Low stream numbers are reserved for the world.
         let number = UInt64(ruleIndex + 1) << 32 | round
@@ -298,7 +298,7 @@ final class FaultPlan {
         guard atlas.mayCrash(node) else { return }
         let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
         if world.faultRandom.chance(percent: 50), let process = node.process {
-            // Cut the power in the middle of a write, so that it is torn.
+            // Let the disk fail partway through a log flush, so that the power loss finds unsynced writes to tear.
             world.faults.count(.tornWrite)
             node.disk.operationsLeft = world.faultRandom.below(4)
             process.flushBeforePowerLoss()
@@ -336,8 +336,8 @@ final class FaultPlan {
 
     /// Called when a checkpoint starts, before the log has persisted its intent record.
     ///
-    /// Half of the time, triggers an armed `checkpoint` fault while stalling the log. Any page written before the
-    /// intent is durable would then be unrecoverable.
+    /// Half of the time, an armed `checkpoint` fault stalls the log and cuts the power during the stall. This exposes a
+    /// checkpoint that writes pages before its intent record is durable, because recovery cannot restore those pages.
     func beginsCheckpoint(_ process: MemberProcess) {
         guard let duration = awaitsCheckpoint, !isOver, atlas.mayCrash(process.node),
             world.faultRandom.chance(percent: 50)
@@ -354,7 +354,7 @@ final class FaultPlan {
         }
     }
 
-    /// Long enough for a few steps of a checkpoint that does not wait for its intent record.
+    /// The maximum delay of the power loss, in syncs: enough for a few steps of a checkpoint that starts too early.
     private static let syncsBeforePowerLoss: UInt64 = 8
 
     /// Called when a checkpoint writes database pages; may trigger an armed `checkpoint` fault.

@@ -58,7 +58,7 @@ enum FaultKeyword: String, CaseIterable {
     case lostdisk
     /// Requests a leadership transfer.
     case transfer = "transfer"
-    /// Adds and promotes a learner, or removes a member.
+    /// Makes one membership change: adds a voter or a learner, promotes a learner, or removes a member.
     case churn
     /// Requests several membership changes concurrently.
     case concurrentChurn = "concurrent-churn"

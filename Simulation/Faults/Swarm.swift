@@ -106,7 +106,7 @@ enum Swarm {
         if setup.requiresResponses { setup.network.capacity = .max }
     }
 
-    /// Draws the size thresholds for encoding values and splitting batches, often low enough to affect tiny ones.
+    /// Draws the sizes from which values are encoded and batches are split, often as low as a few bytes.
     private static func drawEncoding(_ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 9)
         if random.chance(percent: 75) { setup.encodedBytesMin = Int(random.within(1...12)) }
@@ -115,7 +115,8 @@ enum Swarm {
         if setup.rules.contains(where: { $0.keyword == .split }), random.chance(percent: 50) {
             (setup.partBytesMax, setup.appendBytesMax) = (Int(random.within(1...500)), 1)
         }
-        // Backups are verified by the hash of their pages, which would change when values are decoded.
+        // A snapshot has its values decoded, so with encoded values its pages would not match the store's hash, which
+        // `BackupClient` checks.
         if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
             setup.encodedBytesMin = .max
         }
@@ -128,7 +129,8 @@ enum Swarm {
         setup.unreadMicroseconds = random.within(scenario.unread)
         // Otherwise stream congestion would throttle watches before the memory limit does.
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
-        // An event loop near its limit of unread events pauses after each step, so tiny steps would take minutes.
+        // An event loop above `unreadBytesMax` pauses after each step of a watch, so with tiny steps catching up would
+        // take minutes. Keep a low `unreadBytesMax` apart from small steps, which a memory limit also causes.
         if setup.memoryLimits != nil, setup.unreadMicroseconds == 0 {
             setup.watchLimits.unreadBytesMax = WatchLoopLimits().unreadBytesMax
         }
@@ -159,7 +161,7 @@ enum Swarm {
         var random = RandomStream(seed: setup.seed, .swarm, number: 7)
         let share = random.within(scenario.automaticMembership)
         setup.hasAutomaticMembership = random.chance(perMillion: share)
-        // Members are removed one at a time, each only after the leader has been connected for a while.
+        // A scale-down is slow: it removes one member at a time, each only after the leader has been connected a while.
         if setup.hasAutomaticMembership { setup.livenessMicroseconds += .seconds(120) }
     }
 

@@ -36,7 +36,7 @@ extension ServerTrial {
         }
     }
 
-    /// Schedules the results of a probe sent with a heartbeat.
+    /// Models a round-trip probe that accompanies a heartbeat, and reports its time to both members' failure detectors.
     private func probe(from leader: Int, to follower: Int) {
         let network: Network = world.network
         let base =

@@ -1,5 +1,5 @@
 // ServerTrial.swift: a failover lab trial with complete members (the lab's world `server`).
-// Belongs here: the steps from bootstrap to result. Elsewhere: ServerTrial+Clients.swift, ServerTrial+Faults.swift.
+// Belongs here: the steps from bootstrap to result. Elsewhere: clients, conditions and faults (ServerTrial+*.swift).
 // Never here: correctness checks (Checkers/); a trial only measures.
 
 package import Lab
@@ -118,7 +118,7 @@ package final class ServerTrial {
         return (trial, timeline)
     }
 
-    /// Counts elections and heartbeats during the fault-free warm-up.
+    /// Runs the warm-up before the fault, and counts the new terms and the heartbeats in it.
     private func warmUp(_ trial: inout Trial) {
         guard settings.warmup > .zero else { return }
         func term() -> UInt64 {

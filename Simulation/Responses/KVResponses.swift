@@ -31,7 +31,7 @@ extension DecodedResponse {
     package var revision: Int64 { header?.value.revision ?? 0 }
 }
 
-/// A response of which only the header is decoded: CompactionResponse or LeaseRevokeResponse.
+/// Any response of which only the header is needed, such as CompactionResponse or the response to an auth change.
 package struct DecodedHeaderOnlyResponse: DecodedResponse {
     package var header: DecodedHeader?
 

@@ -4,7 +4,7 @@
 
 package import Etcd
 
-/// LeaseGrantResponse and LeaseKeepAliveResponse, which have the same fields.
+/// LeaseGrantResponse or LeaseKeepAliveResponse, whose first three fields are the same.
 package struct DecodedLeaseResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var id: Int64 = 0

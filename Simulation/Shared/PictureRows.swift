@@ -12,7 +12,7 @@ struct PictureRows {
     private(set) var events: [TraceEvent] = []
     /// Delivered messages, each with the row that follows its arrival.
     private(set) var arrivals: [(event: TraceEvent, row: Int)] = []
-    /// The faults that overlap the displayed period.
+    /// The faults that had not ended when the displayed period begins.
     let bands: [FaultBand]
     /// The number of top rows that show faults that began before the displayed period and were still active.
     let earlierCount: Int
@@ -122,7 +122,7 @@ struct PictureRows {
 
     var violationRow: Int? { events.firstIndex { $0.kind == .broken } }
 
-    /// Returns the outcome of a row's message; nil if it was still in flight when the run ended.
+    /// Returns the outcome of a row's message; nil if it was still in flight at the end of the displayed period.
     func outcome(of event: TraceEvent) -> TraceKind? {
         event.kind == .message ? outcomes[event.message] : event.kind
     }

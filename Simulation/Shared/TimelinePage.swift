@@ -2,7 +2,7 @@
 // Belongs here: the page and its shapes. Elsewhere: PictureRows.swift (event selection), PictureStyle.swift (colors).
 // Time runs downward. A long run is cut to the part that ends shortly after the violation.
 
-/// The HTML timeline of a run; all input strings are plain text and are escaped on output.
+/// The HTML timeline of a run; input strings are plain text and are escaped on output, except the names of `bands`.
 package struct TimelinePage {
     /// The name of the run, such as its seed.
     package let title: String

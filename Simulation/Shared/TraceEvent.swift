@@ -4,13 +4,13 @@
 package enum TraceKind: UInt8 {
     case started, ended, becameLeader, checkpoint, snapshotFetched, fault, healed
     case call, answer, phase, member, reported
-    /// A Raft message is sent.
+    /// A message is sent: a Raft message in the simulator, a request or response in the testbed.
     case message
     /// The destination process receives a message.
     case arrived
     /// A message is held until its link is restored.
     case heldBack
-    /// A message is dropped at random or for lack of a connection (`lost`), or by a fault on its type (`filtered`).
+    /// A message is dropped at random or by a full or broken link (`lost`), or by a fault on its type (`filtered`).
     case lost, filtered
     /// An event recorded by a test harness.
     case own
