@@ -1,7 +1,7 @@
 // Link.swift: a simulated TCP connection that one member dials and another accepts.
 // Belongs here: the connection's state. Never here: delays and faults (Network.swift).
-// Invariant: packets arrive in order, or the connection breaks and both ends eventually notice. Only Raft messages can
-// be reordered, and only if the scenario sets `network reorder`.
+// Invariant: packets arrive in order, or the connection breaks and both ends eventually notice. Raft messages are the
+// exception: the network can drop or duplicate them, and reorders them if the scenario sets `network reorder`.
 
 import Calls
 

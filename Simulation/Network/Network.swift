@@ -1,6 +1,6 @@
 // Network.swift: the simulated network between members, with delay, loss, duplication and partitions.
 // Belongs here: packet delivery. Elsewhere: connections, partitions and tracing (Network+*.swift). Never here: fault
-// timing (Faults/). All traffic goes through the production codec.
+// timing (Faults/). Every packet on a link goes through the production codec.
 
 import Lab
 import Raft

@@ -15,7 +15,7 @@ final class ClusterSearchAgent {
     private var search: ClusterSearch
     private var random: RandomStream
 
-    /// Applies only during the fault phase.
+    /// The crash rate during the fault phase; no crashes are injected afterward.
     private static let crashesPerThousandRounds: UInt64 = 20
     /// How long a round waits for probe responses.
     private static let probeTimeoutMicroseconds: UInt64 = .milliseconds(700)

@@ -1,6 +1,6 @@
 // MemberProcess+Bootstrap.swift: an initial member without data asks its peers whether it may bootstrap.
-// Belongs here: which peers it asks, and retries. Never here: interpreting responses (BootstrapVerdict), what is
-// held back meanwhile (Replica). Source: Server/Bootstrap/InitialMemberCheck.swift.
+// Belongs here: polling the peers. Never here: interpreting responses (BootstrapVerdict), keeping the member out of
+// Raft until it is confirmed (Replica). Source: Server/Bootstrap/InitialMemberCheck.swift.
 
 import Storage
 
@@ -69,7 +69,7 @@ extension MemberProcess {
         world.end(node, .failed("\(supersession)"))
     }
 
-    /// Records that this member may now vote, so the cluster may have data to lose.
+    /// Tells the membership operator that this member may now vote; from then on, a lost disk can lose Raft state.
     func noteVote() { world.membershipOperator?.mayHaveVoted = true }
 
     /// Restarts a rejected member with a new identity, as an operator or automatic membership would.

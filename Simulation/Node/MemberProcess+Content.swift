@@ -45,7 +45,7 @@ extension MemberProcess {
             guard count > 0 else { return true }
             let result = try store.pages.scrub(from: 1, count: count)
             checkpoints.repair(result.corruptPages)
-            // Pages that a checkpoint is about to write cannot be verified until it completes.
+            // A postponed page failed its check, but a checkpoint may have changed it, so it is not known to be intact.
             return result.corruptPages.isEmpty && result.postponedPages == 0
                 && replica.corruption == nil
         } catch {

@@ -120,7 +120,7 @@ extension MemberProcess {
         case .wait(let tick): waitWithCheckpoints(until: tick)
         case .ended: break
         }
-        // A new checkpoint has queued its intent record in the log.
+        // If a checkpoint has just begun, its intent record is queued in the log and needs a flush.
         scheduleFlush()
     }
 
@@ -138,7 +138,7 @@ extension MemberProcess {
         }
     }
 
-    /// Traces what the real server would log.
+    /// Updates the trace, the coverage marks and the machine's state from a report of the checkpointer.
     func note(_ report: CheckpointReport) {
         switch report {
         case .written(let index, let pageCount):

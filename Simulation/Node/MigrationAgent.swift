@@ -25,7 +25,7 @@ final class MigrationAgent {
     var workEnds: Moment?
     var random: RandomStream
 
-    /// Applies only during the fault phase.
+    /// The crash rate during the fault phase; no crashes are injected afterward.
     private static let crashesPerThousandTurns: UInt64 = 8
 
     /// - Parameter earlierStarts: the process count of an earlier migration, so that page markers stay unique.

@@ -15,7 +15,7 @@ final class ProcessOutput: ReplicaOutput {
     private var posted: [[LoopMessage]]
     private var traffic: [PeerTraffic] = []
     private var isLeading = false
-    /// The fault `split` drops Raft messages until then.
+    /// The time until which the fault `split` drops this process's Raft messages.
     private var dropsMessagesUntil: Moment?
 
     init(loopCount: Int) {
@@ -23,7 +23,7 @@ final class ProcessOutput: ReplicaOutput {
     }
 
     func post(_ message: LoopMessage, to loop: Int) {
-        // Count only skips due to a backlog; a loop without one gets `.skipped` for other reasons.
+        // Count only skips caused by a backlog; the replica also posts `.skipped` if it has no events for a batch.
         if case .skipped = message, eventBytesWaiting(on: loop) > 0 {
             process?.world.marks.reach(.loopPassedOver)
         }
@@ -67,7 +67,7 @@ final class ProcessOutput: ReplicaOutput {
 
     func repair(_ corruption: Corruption, from member: MemberID) -> Bool {
         #if SIMULATION
-            // That bug affects only full snapshots, which are rare with page-level repair, so force one.
+            // This planted bug shows only in full snapshots, which page-level repair makes rare, so force one.
             if StorageBug.planted == .snapshotNotProved {
                 return process?.fetchSnapshot(from: member.rawValue, corruption: .everything)
                     ?? false

@@ -11,9 +11,9 @@ final class SimulatedNode {
     let disk: SimulatedDisk
     var clock: NodeClock
     var identity: Identity
-    /// The cluster's initial members; empty on a machine that joined later.
+    /// The cluster's initial members; empty on a machine that joined later or migrated from etcd.
     var initialMembers: [MemberRow]
-    /// The members that this machine was told about when it joined.
+    /// The members that this machine was told about when it joined, or that its etcd data lists.
     var peers: [MemberRow]
     /// The member process; nil while it is down.
     var process: MemberProcess?
@@ -28,21 +28,25 @@ final class SimulatedNode {
     /// Events that arrived while the process was paused, in arrival order.
     var parked: [() -> Void] = []
     var starts = 0
-    /// Whether the member was removed or lost its disk, and never runs again under this identity.
+    /// Whether the machine is permanently out of service, for example because its member was removed or is corrupt.
     ///
-    /// With automatic membership, it means that the machine is outside the desired cluster size.
+    /// With automatic membership, a machine is also retired by a scale-down, and a later scale-up starts it again.
     var isRetired = false
     /// Whether the disk was lost and the cluster has not yet assigned a new identity.
     var isWiped = false
     /// Whether the machine has requested a new identity, and starts once it arrives.
     var awaitsIdentity = false
-    /// Whether a checkpoint or a startup (which may install a snapshot) was interrupted since the last full checkpoint.
+    /// Whether the database file may be partly written.
+    ///
+    /// An interrupted checkpoint or startup (which may install a snapshot) sets this, and the next completed checkpoint
+    /// clears it.
     var isFileTorn = false
     /// Whether the machine's address differs from its address in the member table.
     var isRelocated = false
-    /// Whether the process checks its relocated URL against its own member table, as a real process does.
+    /// Whether the process compares its advertised URL with its own row in the member table, as a real process does.
     ///
-    /// If false, a relocated machine models a member whose URL update has reached only its own table.
+    /// With this check, a relocated machine acts as a clone of the member at another address. Without it, the machine
+    /// acts as a member that has moved, and whose peers have not yet applied the new URL.
     var isClone = false
     /// Whether every start inspects the data files, as in production; otherwise only a superseded machine does so.
     var inspectsFiles = false

@@ -15,7 +15,7 @@ struct CommandLineOptions {
     var from: UInt64?
     /// The maximum number of seeds; nil to run until the time limit.
     var count: Int?
-    /// The time limit of a batch.
+    /// The time limit of a batch, or of the search for each planted bug with `--ledger`.
     var seconds = 60.0
     /// Scenario files; empty means every scenario in `folder`.
     var scenarios: [String] = []
@@ -24,11 +24,11 @@ struct CommandLineOptions {
     var trace: String?
     /// The output path for the HTML timeline; requires a single seed and scenario.
     var picture: String?
-    /// The directory for the files of a failing seed; the default is the Makefile's build directory, so it exists.
+    /// The directory for the files of a failing seed and the findings; `make sim-build` creates the default.
     var output = ".build-sim"
     /// Whether each run is shortened to a few virtual seconds.
     var isShort = false
-    /// The parts of the seed's run to omit (`--only`).
+    /// Selects the parts of the seed's run to keep (`--only`).
     var change = RunChange()
     /// Whether the batch continues after a failing seed.
     var keepsGoing = false
@@ -39,7 +39,7 @@ struct CommandLineOptions {
     /// Whether fault and coverage counters are printed at the end.
     var showsCounters = false
     var skipsMinimization = false
-    /// Whether to skip writing the trace and timeline of a failing seed.
+    /// Whether to skip a failing seed's trace, timeline and minimization, and to leave the findings file alone.
     var writesNoFiles = false
     var plant: PlantedBug?
     /// The output path for the table of planted bugs.
@@ -177,7 +177,7 @@ extension CommandLineOptions {
     ///
     /// - Parameters:
     ///   - choice: the flags that select seeds and scenarios.
-    ///   - change: the parts of the run to omit.
+    ///   - change: selects the parts of the run to keep, and becomes `--only`.
     func command(_ choice: [String], leavingOut change: RunChange = RunChange()) -> String {
         var words = Array(CommandLine.arguments.prefix(1)) + choice
         if isShort { words.append("--short") }

@@ -46,7 +46,7 @@ struct Findings {
     private let path: String
     private(set) var all: [Finding] = []
 
-    /// - Parameter folder: the directory of the findings file, which need not exist yet.
+    /// - Parameter folder: the directory of the findings file; a missing file means no findings.
     init(in folder: String) {
         path = "\(folder)/findings.txt"
         for line in (System.contents(path) ?? "").split(separator: "\n") {

@@ -163,9 +163,9 @@ struct SeedSweep {
         return false
     }
 
-    /// Writes the files of a failing run, then minimizes it (unless `--only` was given) and writes the result's files.
+    /// Writes the files of a failing run and, without `--only` or `--no-minimise`, those of a minimized run.
     ///
-    /// The order matters: a minimized run may trap where the full run only violated a rule.
+    /// The full run's files come first, because a minimized run may trap where the full run only violated a rule.
     private func report(_ run: Run) {
         writeFiles(of: run)
         guard !options.skipsMinimization, run.change == RunChange() else { return }
@@ -206,7 +206,7 @@ struct SeedSweep {
     private struct Run {
         let seed: UInt64
         let scenarioIndex: Int
-        /// The parts of the run to omit.
+        /// Selects the parts of the run to keep.
         var change: RunChange
     }
 

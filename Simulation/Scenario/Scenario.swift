@@ -30,7 +30,9 @@ public struct Scenario {
     var unread: ClosedRange<UInt64> = 0...0
     /// The probability, per million, that a `BuggifyPoint` fires.
     var buggify: ClosedRange<UInt64> = 0...0
-    /// The fraction of seeds that upgrade from the first release, which had no users and no record of removed members.
+    /// The fraction of seeds in which each machine's first process emulates the first release.
+    ///
+    /// That release stores no users and keeps no record of removed members.
     var upgrade: ClosedRange<UInt64> = 0...0
     /// The fraction of seeds that start with the data of an etcd cluster.
     var etcd: ClosedRange<UInt64> = 0...0
@@ -41,7 +43,7 @@ public struct Scenario {
     /// Whether every run uses every fault rule; otherwise each seed omits some.
     var keepsAllRules = false
     var hasRandomDetector = false
-    /// Whether a member may fail a request only when its own process exits.
+    /// Whether a run fails if a member that keeps running returns Unavailable during the fault phase.
     var requiresResponses = false
 
     /// A scenario without workload and faults.

@@ -10,12 +10,13 @@
 //   clock drift=0%..1%
 //   log retention=16k..512k
 //   store quota=200k..500k history=1s..5s           a quota, and automatic compaction
+//   memory limit=2M..4M unread=1s..3s               each member's limit; how long clients leave responses unread
 //   buggify 0%..10%                                 at points in the code, see World/Buggify.swift
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
 //   detector random                                 failure detectors give random verdicts
-//   require responses                               no running member may fail a request
+//   require responses                               no running member may return Unavailable
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
 //   fault transfer every 2s..10s                    instantaneous faults have no `last`
@@ -32,7 +33,7 @@ public struct ScenarioParser {
         "move": "transfer", "rush": "concurrent-churn",
     ]
 
-    /// Aliases of the repository's scenario files, which saved replay commands use.
+    /// Former names of the repository's scenario files, which old replay commands still use.
     private static let fileAliases: [Substring: Substring] = [
         "founders.txt": "bootstrap.txt", "organised.txt": "automatic-membership.txt",
         "mending.txt": "repair.txt",

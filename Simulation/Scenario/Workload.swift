@@ -11,7 +11,7 @@ public struct Workload: Equatable, Sendable {
         case watch
         /// Leases that are kept alive for a while and then left to expire.
         case lease
-        /// Compactions behind the newest revision, or up to one that is about to be written.
+        /// Compactions slightly behind the newest revision or, with `ahead`, at a revision that is not written yet.
         case compact
         /// Users, and an administrator who grants and revokes their permissions.
         case auth

@@ -1,5 +1,5 @@
 // Buggify.swift: named points at which a seed can trigger rare but legal behavior.
-// Belongs here: the points and their counters. Elsewhere: the call sites (Node/). Never here: faults (Faults/).
+// Belongs here: the points and their counters. Elsewhere: the call sites (Node/, Clients/). Never here: faults.
 // Source: FoundationDB's BUGGIFY: each seed exercises a different subset of rare paths frequently. The points are in
 // the simulated operating system and runtime, so production code contains no switches for them.
 

@@ -2,8 +2,8 @@
 // Belongs here: checking a member's counters after each turn. Never here: the limits (ReplicaLimits, LogOptions).
 // Source: Architecture.md, "Invariants", 11.
 //
-// Simulations are too small to fill most queues, so an empty queue must also report zero bytes. This catches a leaking
-// byte counter, which would eventually reject every request.
+// A byte counter that leaks would eventually reject every request, but runs are too short for the leak to reach a
+// limit. The checks therefore also require an empty queue to report zero bytes.
 
 @testable import Calls
 

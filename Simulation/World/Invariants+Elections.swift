@@ -1,5 +1,5 @@
 // Invariants+Elections.swift: checks elections, membership changes, and the database file after a start.
-// Belongs here: checks made at specific events of a member. Never here: the recorded history (Invariants.swift).
+// Belongs here: checks made at specific events of a member. Never here: the per-member records (Invariants.swift).
 // Source: Raft paper sections 5.2 (election), 5.4.3 (leader completeness) and 6; thesis section 4.1 (one change at a
 // time). Violations of these rules only occasionally become visible to clients.
 

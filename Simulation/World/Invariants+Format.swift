@@ -16,7 +16,7 @@ extension Invariants {
         }
     }
 
-    /// Checks that every stored value decodes, and that every base will be removed once no version needs it.
+    /// Checks that every encoded value decodes, and that no base (the full value to which deltas refer) has leaked.
     func checkValues(_ process: MemberProcess) throws(StorageError) {
         let lost = try LoopStore(pages: process.store.pages) { _ in }.read {
             (reader, _) throws(StorageError) in

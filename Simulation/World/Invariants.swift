@@ -1,4 +1,4 @@
-// Invariants.swift: the safety properties checked after every step, across all members and restarts.
+// Invariants.swift: the safety properties checked after every turn of a member, across all members and restarts.
 // Belongs here: safety of committed entries and of pages. Elsewhere: Invariants+Log.swift, Invariants+Elections.swift,
 // Invariants+Bounds.swift, Invariants+Hashes.swift. Never here: client-visible behavior (Checkers/).
 // Source: Raft paper figure 3; Architecture.md, "Invariants", 1, 2 and 5.
@@ -11,22 +11,25 @@ import Storage
 
 /// Checks the invariants of all members; the first violation ends the run.
 final class Invariants {
-    /// The promises and observed state of one member, across its restarts.
+    /// The promises and the observed state of one member.
+    ///
+    /// A restart keeps `member`, `votes` and `acknowledged`, and resets all other fields.
     struct Record {
         var member: UInt64 = 0
         /// The member's votes, newest last.
         var votes: [(term: UInt64, candidate: UInt64)] = []
         /// The highest index that the member acknowledged as durable, and the term of that acknowledgment.
         var acknowledged: (term: UInt64, index: UInt64) = (0, 0)
-        /// The member's latest term as leader, its commit index at the start of that term, and its membership at the
-        /// previous check with that membership's log index.
+        /// The member's latest term as leader, and its commit index when it was first seen leading (`from`).
+        ///
+        /// `membership` is the leader's membership at the previous check, and `since` is that membership's log index.
         var leading: (term: UInt64, from: UInt64, membership: Membership?, since: LogIndex) =
             (0, 0, nil, .zero)
         /// The membership at the time the member was last seen campaigning.
         var campaignMembership: Membership?
         /// The newest membership change in the member's log, if it was still in memory when first seen.
         var change: EntryID?
-        /// The term of the running process; this and the following fields reset on restart.
+        /// The member's term at the previous check.
         var term: UInt64 = 0
         var commit: UInt64 = 0
         var applied: UInt64 = 0
@@ -289,7 +292,8 @@ final class Invariants {
             let entry = replica.node.entry(at: LogIndex(index))
             let hash = Self.hash(entry)
             world.trace.mix(hash)
-            // Compare the first committed copy with the entry as first appended, and later copies with that first one.
+            // A newly committed entry must equal the entry as it was first appended. Copies that other members commit
+            // later are compared with this one.
             if index > committedBefore, !known.isUnchanged(entry, hash: hash) {
                 world.fail(
                     "log matching",

@@ -20,7 +20,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case takenOver, takenOverLate
     /// A machine joined automatically; a surplus member left; a machine lost its disk during bootstrap.
     case joinedByItself, leftBeyond, foundedAnew
-    /// A physical compaction responded after its rows were removed.
+    /// A physical compaction, which responds only after its rows are removed, succeeded.
     case rowsAwaited
     /// An event loop lagged so far that it had to read events from the history.
     case loopPassedOver

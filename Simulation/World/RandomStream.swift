@@ -43,7 +43,7 @@ public struct RandomStream: Sendable {
         percent > 0 && generator.next(below: 100) < percent
     }
 
-    /// Returns a heavy-tailed duration: usually below `mean`, occasionally scaled by up to 64.
+    /// Returns a heavy-tailed duration: usually 0.25 to 1.25 times `mean`, and always less than 80 times `mean`.
     public mutating func heavyTail(mean: UInt64) -> UInt64 {
         guard mean > 0 else { return 0 }
         var scale = mean

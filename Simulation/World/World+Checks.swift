@@ -50,8 +50,8 @@ extension World {
     /// Records the automatic compactions that a member has started; called after each of its turns.
     func noteCompaction(by process: MemberProcess) {
         guard setup.historyMilliseconds != nil else { return }
-        // Refusals may depend on the tip's compacted revision, but a turn with several batches can skip values of it,
-        // so record the published one too.
+        // Record the tip's compacted revision, because the leader may already refuse requests based on it. Record the
+        // published one too, because a turn with several batches shows only the last of the tip's values.
         let begun = process.replica.tip?.executor.compacted ?? 0
         let published = process.store.pages.committedState.header.compactedRevision
         for revision in [begun, published] where revision > 0 {
@@ -61,7 +61,7 @@ extension World {
 
     /// Records when a member may first refuse requests for lack of space; called after each of its turns.
     func noteShortage(of process: MemberProcess) {
-        // The simulation is single-threaded, so no lock is needed.
+        // Reading the log writer's state needs no lock, because the simulation is single-threaded.
         let isLogFull = process.store.log.segments.isFull
         if isLogFull || process.node.disk.faults.capacityBytes < 1 << 40 {
             shortage.ofSpace = shortage.ofSpace ?? now.microseconds

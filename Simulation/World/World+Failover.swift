@@ -75,10 +75,10 @@ extension World {
     ///
     /// - Parameter timeout: the shortest election timeout among the remaining voters, in milliseconds.
     private func detectionTimeMax(_ timeout: UInt64) -> UInt64 {
-        // Randomization up to doubles the timeout, and a clock may run slow.
+        // Jitter can double the timeout, and a clock may run slow.
         let byTime: UInt64 = .milliseconds(timeout * 5 / 2)
         guard setup.preVote else { return byTime }
-        // A killed process closes its connections, which its peers notice by their next turn.
+        // With pre-vote, peers do not wait for the timeout: they react when the killed process's connections close.
         return min(byTime, slowestPacket + .milliseconds(2))
     }
 

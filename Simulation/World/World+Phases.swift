@@ -123,7 +123,6 @@ extension World {
         guard let membership = newestMembership, setup.members > 2 else {
             return nodes.filter { !$0.isRetired }.map(\.machine)
         }
-        // During a membership change, or while a machine has corrupt or lost data, all machines must be healed.
         let voters = membership.voters.compactMap { machine(of: $0.rawValue) }
         // An uncommitted change may be known only to machines that would be left faulty.
         let initialMembers = Membership(
@@ -133,6 +132,7 @@ extension World {
             guard let process = node.process else { return membership != initialMembers }
             return process.replica.node.membership != membership
         }
+        // Heal all machines during a membership change or a bootstrap, or while a machine has corrupt or lost data.
         let isChanging =
             membership.isJoint || isDisputed || isBootstrapUndecided
             || membershipOperator?.hasDesiredMembership == false
@@ -149,7 +149,8 @@ extension World {
 
     /// Whether an initial member without data may still need confirmation from a machine that would be left faulty.
     ///
-    /// It needs all its peers while some cannot tell whether the cluster exists, and the leader once it does exist.
+    /// Such a member needs a response from all its peers while some of them cannot tell whether the cluster exists, and
+    /// from the leader once the cluster exists.
     private var isBootstrapUndecided: Bool {
         let involved = nodes.filter { !$0.isRetired }
         let needsConfirmation = involved.contains {
@@ -229,7 +230,7 @@ extension World {
         }
     }
 
-    /// Checks the client history and the members' final contents.
+    /// Checks service, failover, lease expiry and watches, and then the client history and the members' final contents.
     private func runFinalChecks() {
         guard checkScope != .ownChecks else { return runHarnessChecks(readableContents) }
         probeEveryMember()
@@ -308,7 +309,7 @@ extension World {
     private func awaitLeaseExpiry(since healed: Moment) {
         let longest = setup.workloads.filter { $0.kind == .lease }.map { $0["ttl"] }.max()
         guard let longest else { return }
-        // Add a margin, so that the result does not depend on the last second.
+        // Wait 3 s longer than necessary, so that no lease is queried just as it expires.
         let timeout: UInt64 = .seconds(longest + 3) + lateMax
         checkLeaseExpiry(until: max(healed, lastElectionTime).after(microseconds: timeout))
     }

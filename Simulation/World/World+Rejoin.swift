@@ -1,5 +1,5 @@
 // World+Rejoin.swift: a machine that lost its disk requests a new identity from the cluster and starts with it.
-// Belongs here: simulating that request. Never here: the members' response (Server), when disks are lost (Faults/).
+// Belongs here: simulating that request. Never here: replacing the member (Executor), when disks are lost (Faults/).
 // Source: Server/Bootstrap/Bootstrapper.swift; Rules.md K10.
 
 import Storage
@@ -10,7 +10,7 @@ import Storage
 @testable import Settings
 
 extension World {
-    /// Sends the request to a random member every 500 ms until the machine has a new identity.
+    /// Asks a random member for a new identity every 500 ms, until the machine has one.
     func requestIdentity(_ node: SimulatedNode) {
         guard node.awaitsIdentity else { return }
         schedule(after: .milliseconds(500)) { [self] in

@@ -1,4 +1,4 @@
-// World+Service.swift: checks that every voter of a healed cluster promptly serves every kind of request.
+// World+Service.swift: checks that every voter of a healed cluster promptly serves reads, writes, leases and watches.
 // Belongs here: the probes and their deadlines. Never here: whether the responses are correct (Checkers/).
 // Why: timeouts are legal during faults, so only this phase detects a server that drops or wrongly refuses requests.
 
@@ -7,7 +7,7 @@ import Raft
 @testable import Member
 
 extension World {
-    /// Sends every voter one request of each kind; each must succeed on the first attempt.
+    /// Sends every voter writes, reads and lease requests, which must succeed unless an election interferes.
     ///
     /// A warm-up write comes first and may be retried, because ports may not be open yet or a connection may be stale.
     func probeEveryMember() {
@@ -80,7 +80,7 @@ extension World {
             // A lagging member ignores progress requests for a watch that is ahead of it, so clients retry (W15).
             clients.requestProgress(reaching: finalRevision)
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
-            // With the simulator's tiny memory limits, watches catch up by a few revisions at a time.
+            // Under a tiny memory limit watches catch up slowly, so extend the deadline as long as they advance.
             if setup.memoryLimits != nil, clients.watchPosition > position {
                 end = now.after(microseconds: .seconds(5) + delayMax)
             }

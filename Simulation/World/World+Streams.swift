@@ -11,17 +11,19 @@
 extension World {
     /// The number of leaderless election timeouts after which streams that require a leader must be closed.
     ///
-    /// A stream can still open during the first. The server polls once per timeout, and needs three without a leader.
+    /// A member still accepts such streams during the first timeout. It checks for a leader once per timeout, and
+    /// closes the streams three timeouts after the first check that finds none. That makes five, and the sixth is a
+    /// margin.
     private static let leaderlessTimeoutsMax: UInt64 = 6
 
     /// Checks that a running process had a valid reason to close a watch stream.
     ///
-    /// Valid reasons: it is shutting down, is a learner, has a faulty disk, or lacks the leader that the client
-    /// requires.
+    /// The reason is valid if the process is shutting down, is a learner, has a faulty disk, or lacks the leader that
+    /// the client requires. A compaction or a stall can justify closing the stream too.
     func checkEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
         // A compaction may remove a revision while its events are being streamed.
         if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
-        // A slow disk may stall a member that has little memory for pages. It stays stalled until it catches up.
+        // A slow disk can stall a member with a small memory limit, and the stall lasts until the member catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
         if process.status.isStalled, setup.memoryLimits != nil, wasSlow { return }
         let isLeaderMissing = needsLeader && process.status.leader == nil

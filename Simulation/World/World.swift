@@ -31,7 +31,7 @@ public final class World {
     private static let eventsAtOnceMax: UInt64 = 1_000_000
 
     let setup: WorldSetup
-    /// The parts of the seed's run that are omitted.
+    /// Selects the faults, operations and workloads of the seed that this run keeps.
     public let change: RunChange
     /// Virtual time.
     public private(set) var now = Moment.zero
@@ -195,8 +195,8 @@ public final class World {
 
     /// Frees the machines and their disks once the run's result has been read.
     ///
-    /// A harness's clients may retain the world indefinitely, which would leak megabytes per run. The world's public
-    /// API remains usable.
+    /// A harness's clients may retain the world indefinitely, which would leak megabytes per run. After this call,
+    /// `machineCount` is 0, but the result and the counters remain readable.
     package func discard() { nodes = [] }
 
     // MARK: records
@@ -267,7 +267,7 @@ public final class World {
         guard !node.isRetired, !setup.hasAutomaticMembership || belongsToMember(node) else {
             return
         }
-        // Installing a downloaded snapshot needs additional disk space.
+        // A store with a staged snapshot counts as incomplete, because installing the snapshot needs free space.
         let hasData =
             node.disk.databasePages > 0 && node.disk.files { $0.contains("/incoming/") }.isEmpty
         do throws(StorageError) {
@@ -371,7 +371,7 @@ extension World {
         case .reinstall: process.close(restarts: true)
         case .stopped:
             let node = process.node
-            // A member that is fetching a snapshot writes no final checkpoint.
+            // The final checkpoint can fail on a faulty disk, and a snapshot fetch may have paused checkpoints.
             let mayBeBehind = !node.disk.isHealthy || process.fetchPlan.isFetching
             process.close(restarts: false)
             guard !mayBeBehind, !process.isFileComplete else { return }

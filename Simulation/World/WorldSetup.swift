@@ -33,11 +33,11 @@ struct WorldSetup {
     var unreadMicroseconds: UInt64 = 0
     /// SQLite's cache for the writer, beyond which it spills changed pages.
     var writerCacheBytes = 16 << 20
-    /// The encoded bytes of multipart responses that an event loop may buffer; further rows are read twice.
+    /// The bytes of large responses that an event loop may keep encoded; the remaining rows are read a second time.
     var partsEncodedBytesMax = RouterLimits().partsEncodedBytesMax
     /// A multiplier on an event loop's queued event bytes, so that it falls back to reading the history sooner.
     var eventWeight = 1
-    /// The TTL above which a lease's remaining time is persisted, and the interval for doing so.
+    /// The TTL in seconds above which a lease's remaining time is persisted, and the interval for doing so.
     var leaseCheckpointTTLMin = ReplicaLimits.leaseCheckpointTTLMin
     var leaseCheckpointMilliseconds = ReplicaLimits.leaseCheckpointMilliseconds
     /// Whether each machine's first process emulates the first release; requires a `SIMULATION` build.
@@ -52,7 +52,7 @@ struct WorldSetup {
     var checkpointOverlayBytes = 256 << 10
     var pollsPerCheckpoint = 20
     var checkpointPagesPerStep: UInt64 = 64
-    /// The number of database pages whose checksums are verified per poll.
+    /// The minimum number of database pages whose checksums are verified per checkpoint poll.
     var scrubbedPages = 4
     /// The maximum bytes of entries in one append message.
     var appendBytesMax = 1 << 20
@@ -73,9 +73,9 @@ struct WorldSetup {
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// The switch that turns off the failure detectors' random verdicts; nil if they are not randomized.
     var randomDetectors: RandomDetector.Switch?
-    /// Whether a member may fail a request only when its own process exits.
+    /// Whether the run fails if a member that keeps running returns Unavailable during the fault phase.
     var requiresResponses = false
-    /// The sync latency under the `slowdisk` fault.
+    /// The range of the sync and read latency under the `slowdisk` fault.
     var slowSync = Scenario().slow
     var rules: [FaultRule] = []
     /// Whether the run ends by corrupting pages on every machine, skipping the liveness and convergence phases.
@@ -88,7 +88,7 @@ struct WorldSetup {
     /// How long a healed cluster may take to serve and to converge.
     var livenessMicroseconds: UInt64 = .seconds(60)
 
-    /// Whether syncs take longer than an election timeout, even during the liveness phase.
+    /// Whether syncs take longer than an election timeout; such disks stay slow during the liveness phase.
     var hasSlowDisks: Bool { disk.syncMicroseconds > .milliseconds(electionMilliseconds) }
 
     /// Returns a machine's memory budget, rounded to whole MiB because members announce it in that unit.
