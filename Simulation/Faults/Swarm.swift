@@ -43,9 +43,6 @@ enum Swarm {
         setup.scrubbedPages = Int(random.within(1...16))
         setup.appendBytesMax = random.chance(percent: 50) ? 1 << 20 : Int(random.within(1...2000))
         drawExtras(scenario, &setup, seed: seed)
-        // An upgrade adds all newer tables in one entry of about 20 KB, and an entry may fill only a quarter of a
-        // segment.
-        if setup.isUpgraded { setup.segmentBytes = 256 << 10 }
         // A checkpoint's intent record takes nine bytes per changed page, and large values change thousands of pages.
         if scenario.workloads.contains(where: { $0.kind == .kv && $0["size"] > 4096 }) {
             setup.segmentBytes = 512 << 10

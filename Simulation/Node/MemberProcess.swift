@@ -126,7 +126,10 @@ final class MemberProcess: MemberHost {
         settings.hasAutomaticMembership = setup.hasAutomaticMembership
         #if SIMULATION
             settings.isFirstRelease = setup.isUpgraded && number == 1
-            if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
+            if settings.isFirstRelease {
+                settings.executor.acceptedFormat = .plain
+                settings.readClocks = nil
+            }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),

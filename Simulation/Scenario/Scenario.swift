@@ -30,7 +30,7 @@ public struct Scenario {
     var unread: ClosedRange<UInt64> = 0...0
     /// The probability, per million, that a `BuggifyPoint` fires.
     var buggify: ClosedRange<UInt64> = 0...0
-    /// The fraction of seeds that upgrade from the first release, which had no users and no record of removed members.
+    /// The fraction of seeds that upgrade from the first release, which has no revision times and no receipts.
     var upgrade: ClosedRange<UInt64> = 0...0
     /// The fraction of seeds that start with the data of an etcd cluster.
     var etcd: ClosedRange<UInt64> = 0...0

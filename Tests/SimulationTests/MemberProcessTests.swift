@@ -135,7 +135,8 @@ struct MemberProcessTests {
             }
         }
 
-        @Test("upgrade: the store gets its later tables once members of this release lead")
+        @Test(
+            "upgrade: the store gets the table of revision times once members of this release lead")
         func upgrade() throws {
             let world = try bootstrapped("members 3\nupgrade 100%")
             defer { world.release() }

@@ -65,12 +65,10 @@ import Testing
         #expect(try meta.bytes(.membership) == nil)
     }
 
-    @Test(
-        "schema: a store of an older release lacks tables, gets them once, and keeps its rows",
-        arguments: ["removed_member", "auth_token"])
-    func upgrade(missing: String) throws {
-        let connection = try store()
-        try connection.execute("DROP TABLE \(missing)")
+    @Test("schema: a store of an older release lacks a table, gets it once, and keeps its rows")
+    func upgrade() throws {
+        let connection = try Connection(path: ":memory:")
+        try Schema.createOriginalTables(on: connection)
         try MemberTable(connection: connection).set(row(1, .voter))
         #expect(try Schema.exists(on: connection))
         #expect(try !Schema.isCurrent(on: connection))

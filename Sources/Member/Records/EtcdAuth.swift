@@ -121,7 +121,6 @@ package struct EtcdAuth: Equatable {
     // MARK: Martlet's tables
 
     init(on connection: Connection) throws(StorageError) {
-        guard try AuthTable.exists(on: connection) else { return }
         let table = AuthTable(connection: connection)
         isEnabled = try table.isEnabled()
         revision = try table.revision()

@@ -64,7 +64,7 @@ extension Replica {
             (rows, removed, declared) = try store.read { (reader, _) throws(StorageError) in
                 (
                     try MemberTable(connection: reader.connection).all(),
-                    try RemovedMemberTable.all(on: reader.connection),
+                    try RemovedMemberTable(connection: reader.connection).all(),
                     try DeclaredMembers(MetaTable(connection: reader.connection))
                 )
             }

@@ -61,15 +61,21 @@ extension Replica {
                 return kept
             }
         #endif
-        let connection = try pages.openWriter(spills: true)
+        return try pages.openWriter(spills: true)
+    }
+
+    /// Whether this member creates `revision_time`; false only in a simulation of the first release.
+    private var upgradesSchema: Bool {
         #if SIMULATION
-            if settings.isFirstRelease { try Schema.actAsFirstRelease(on: connection) }
+            !settings.isFirstRelease
+        #else
+            true
         #endif
-        return connection
     }
 
     private func hasCurrentSchema(_ connection: Connection) throws(StorageError) -> Bool {
-        guard try Schema.isCurrent(on: connection) else { return false }
+        guard try upgradesSchema ? Schema.isCurrent(on: connection) : Schema.exists(on: connection)
+        else { return false }
         if status.incarnation != 0 { return true }
         return try MetaTable(connection: connection).value(.incarnation) != nil
     }
@@ -80,10 +86,9 @@ extension Replica {
         var header = StateHeader(revision: 1, compactedRevision: -1)
         try connection.execute("BEGIN IMMEDIATE")
         if try Schema.exists(on: connection) {
-            try Schema.upgrade(on: connection)
             header = pages.tipState.header
         } else {
-            try Schema.create(on: connection)
+            try Schema.createOriginalTables(on: connection)
             try MetaTable(connection: connection).set(
                 .clusterID, to: Int64(bitPattern: settings.identity.clusterID))
             let table = MemberTable(connection: connection)
@@ -94,6 +99,7 @@ extension Replica {
                 try FormatTable(connection: connection).beginCluster()
             }
         }
+        if upgradesSchema { try Schema.upgrade(on: connection) }
         let meta = MetaTable(connection: connection)
         if try meta.value(.incarnation) == nil {
             // Set the low bit, because zero means no incarnation.

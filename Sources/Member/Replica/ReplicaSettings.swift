@@ -86,7 +86,7 @@ package struct ReplicaSettings: Sendable {
         self.initialMembers = initialMembers
     }
     #if SIMULATION
-        /// Whether this member, as leader, behaves like Martlet's first release (`Schema.actAsFirstRelease`).
+        /// Whether this member, as leader, behaves like release 0.3.0: no `revision_time` table and no receipts.
         var isFirstRelease = false
     #endif
 

@@ -124,9 +124,13 @@ extension V2Endpoints {
     }
 
     private func isRemoved(_ name: String) -> Bool {
+        // A new member has no tables until it applies its first entry.
+        guard router.context.status.totalBytes > 0 else { return false }
         do throws(CallFailure) {
             return try router.context.reading { (reader, _) throws(StorageError) in
-                try RemovedMemberTable.all(on: reader.connection).contains { $0.idText == name }
+                try RemovedMemberTable(connection: reader.connection).all().contains {
+                    $0.idText == name
+                }
             }
         } catch {
             return false

@@ -136,7 +136,7 @@ public struct AuthTable {
         deletePermissions = connection.statement("DELETE FROM auth_permission WHERE role = ?")
     }
 
-    /// Whether the tables exist; a store from an older release lacks them until a newer leader adds them.
+    /// Whether the tables exist; a new member has none until it applies its first entry.
     public static func exists(on connection: Connection) throws(StorageError) -> Bool {
         try Schema.hasTable("auth_token", on: connection)
     }

@@ -115,12 +115,6 @@ public struct RemovedMemberTable {
         insert = connection.statement("INSERT OR IGNORE INTO removed_member VALUES(?)")
     }
 
-    /// All removed IDs; empty if the store is from an older release and lacks the table.
-    public static func all(on connection: Connection) throws(StorageError) -> [UInt64] {
-        guard try Schema.hasTable("removed_member", on: connection) else { return [] }
-        return try RemovedMemberTable(connection: connection).all()
-    }
-
     /// All ids that were removed.
     public func all() throws(StorageError) -> [UInt64] {
         defer { selectAll.reset() }

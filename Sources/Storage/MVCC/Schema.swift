@@ -18,32 +18,7 @@ public enum Schema {
     /// Added to a key's version in the column `ver`; a tombstone has version 0, so it stores exactly this number.
     package static let versionBias: Int64 = 1 << 24
 
-    /// Tables that a format 1 store from an older release may lack; a missing table is read as empty.
-    private static let addedTableStatements = [
-        "CREATE TABLE IF NOT EXISTS removed_member(id INTEGER PRIMARY KEY)",
-        """
-        CREATE TABLE IF NOT EXISTS auth_user(name BLOB PRIMARY KEY, hash BLOB NOT NULL, \
-        no_password INT NOT NULL) WITHOUT ROWID
-        """,
-        """
-        CREATE TABLE IF NOT EXISTS auth_user_role(user BLOB NOT NULL, role BLOB NOT NULL, \
-        PRIMARY KEY(user, role)) WITHOUT ROWID
-        """,
-        "CREATE TABLE IF NOT EXISTS auth_role(name BLOB PRIMARY KEY) WITHOUT ROWID",
-        """
-        CREATE TABLE IF NOT EXISTS auth_permission(role BLOB NOT NULL, key BLOB NOT NULL, \
-        range_end BLOB NOT NULL, kind INT NOT NULL, PRIMARY KEY(role, key, range_end)) WITHOUT ROWID
-        """,
-        """
-        CREATE TABLE IF NOT EXISTS auth_token(digest BLOB PRIMARY KEY, user BLOB NOT NULL, \
-        idx INT NOT NULL) WITHOUT ROWID
-        """,
-        """
-        CREATE TABLE IF NOT EXISTS revision_time(first INTEGER PRIMARY KEY, last INT NOT NULL, \
-        second INT NOT NULL)
-        """,
-    ]
-
+    /// The tables that every release creates.
     private static let statements = [
         """
         CREATE TABLE log(rev INTEGER PRIMARY KEY, key BLOB NOT NULL, prev INT NOT NULL, \
@@ -64,16 +39,36 @@ public enum Schema {
         client_urls TEXT NOT NULL, learner INT NOT NULL)
         """,
         "CREATE TABLE meta(name TEXT PRIMARY KEY, value INT NOT NULL) WITHOUT ROWID",
+        "CREATE TABLE removed_member(id INTEGER PRIMARY KEY)",
+        """
+        CREATE TABLE auth_user(name BLOB PRIMARY KEY, hash BLOB NOT NULL, \
+        no_password INT NOT NULL) WITHOUT ROWID
+        """,
+        """
+        CREATE TABLE auth_user_role(user BLOB NOT NULL, role BLOB NOT NULL, \
+        PRIMARY KEY(user, role)) WITHOUT ROWID
+        """,
+        "CREATE TABLE auth_role(name BLOB PRIMARY KEY) WITHOUT ROWID",
+        """
+        CREATE TABLE auth_permission(role BLOB NOT NULL, key BLOB NOT NULL, \
+        range_end BLOB NOT NULL, kind INT NOT NULL, PRIMARY KEY(role, key, range_end)) WITHOUT ROWID
+        """,
+        """
+        CREATE TABLE auth_token(digest BLOB PRIMARY KEY, user BLOB NOT NULL, \
+        idx INT NOT NULL) WITHOUT ROWID
+        """,
     ]
 
     /// Creates the tables inside the caller's transaction.
     public static func create(on connection: Connection) throws(StorageError) {
+        try createOriginalTables(on: connection)
+        try upgrade(on: connection)
+    }
+
+    /// Creates the tables of release 0.3.0, inside the caller's transaction.
+    package static func createOriginalTables(on connection: Connection) throws(StorageError) {
         for statement in statements { try connection.execute(statement) }
         try MetaTable(connection: connection).set(.formatVersion, to: formatVersion)
-        #if SIMULATION
-            if try isOfFirstRelease(connection) { return }
-        #endif
-        try upgrade(on: connection)
     }
 
     /// Whether the tables exist.
@@ -95,41 +90,20 @@ public enum Schema {
     /// log entry of its own. Followers get the new tables by applying that entry's page changes.
     public static func isCurrent(on connection: Connection) throws(StorageError) -> Bool {
         guard try exists(on: connection) else { return false }
-        #if SIMULATION
-            if try isOfFirstRelease(connection) { return true }
-        #endif
-        // Check the last table that each release added.
-        guard try hasTable("removed_member", on: connection) else { return false }
-        guard try hasTable("auth_token", on: connection) else { return false }
         return try hasTable(RevisionTimes.table, on: connection)
     }
 
-    /// Adds the tables that a store from an older release lacks, inside the caller's transaction.
+    /// Adds `revision_time`, which releases up to 0.5.0 do not create, inside the caller's transaction.
     ///
-    /// They do not affect the other tables, so the format version is unchanged and older releases can still read the
+    /// It does not affect the other tables, so the format version is unchanged and those releases can still read the
     /// store.
     public static func upgrade(on connection: Connection) throws(StorageError) {
-        for statement in addedTableStatements { try connection.execute(statement) }
+        try connection.execute(
+            """
+            CREATE TABLE IF NOT EXISTS revision_time(first INTEGER PRIMARY KEY, last INT NOT NULL, \
+            second INT NOT NULL)
+            """)
     }
-
-    #if SIMULATION
-        /// Makes a newly opened write connection behave like a release that lacked `addedTableStatements`.
-        ///
-        /// Those tables are created as TEMP tables, so statements that use them work, but they never reach the store.
-        package static func actAsFirstRelease(on connection: Connection) throws(StorageError) {
-            for statement in addedTableStatements {
-                try connection.execute(
-                    statement.replacing("CREATE TABLE", with: "CREATE TEMP TABLE"))
-            }
-        }
-
-        private static func isOfFirstRelease(
-            _ connection: Connection
-        ) throws(StorageError) -> Bool {
-            try connection.integer(
-                "SELECT count(*) FROM pragma_database_list WHERE name = 'temp'") != 0
-        }
-    #endif
 
     static func hasTable(
         _ name: String, on connection: Connection

@@ -82,10 +82,10 @@ import TestSupport
 
     @Test("upgrade: the store of an older release gets what it lacks before anything else")
     func upgrade() throws {
-        // Given a store without the table of removed members
+        // Given a store without the table of revision times
         let old = try ReplicaRig.started()
         try #require(old.replica.tip).connection.execute(
-            "BEGIN; DROP TABLE removed_member; COMMIT")
+            "BEGIN; DROP TABLE revision_time; COMMIT")
         _ = old.ask(.put("a", "1"))
         // Saved with the word that the one before is committed: this release finds the store without the table.
         _ = old.ask(.put("b", "1"))
