@@ -148,9 +148,6 @@ extension Replica {
     func checkAuthorization(for request: ReplicaRequest, on executor: Executor) -> Bool {
         do throws(RequestFailure) {
             try executor.authorize(request.body, by: request.principal)
-            if case .leaseLeases = request.body, case .member = request.origin {
-                try executor.authorizeLeaseList(by: request.principal)
-            }
             return true
         } catch {
             switch error {

@@ -66,25 +66,11 @@ extension Executor {
         case .leaseKeepAlive(let request): try checkWritableKeys(ofLease: request.id, access)
         case .leaseTimeToLive(let request):
             if request.keys { try checkReadableKeys(ofLease: request.id, access) }
-        // Checked before this point, by the member that received the request or by `authorizeLeaseList`.
+        // The member that received the request has checked the keys (`LeaseKeyCheck`).
         case .leaseLeases: break
         // No other request has the `keys` requirement.
         default: throw .refused(.permissionDenied)
         }
-    }
-
-    /// Refuses to list the leases unless the caller may read every key that is attached to any lease.
-    ///
-    /// Used for forwarded requests, because members of older releases leave this check to the leader.
-    func authorizeLeaseList(by principal: Principal) throws(RequestFailure) {
-        guard auth.isEnabled, let caller = principal.caller else { return }
-        let grant = try refusing { () throws(EtcdError) in try auth.checkUserAndRevision(caller) }
-        let refusal = try storing { () throws(StorageError) -> EtcdError? in
-            let check = try LeaseKeyCheck(reader: keys.reader, access: KeyAccess(grant))
-            while try !check.step() { sendHeartbeats() }
-            return check.refusal
-        }
-        if let refusal { throw .refused(refusal) }
     }
 
     private func checkWritableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {

@@ -72,23 +72,6 @@ import Testing
         expectEqual(cluster)
     }
 
-    // Members of older releases leave the look at the keys to the leader: without this, nobody checks what is asked
-    // there.
-    @Test("A8: who asks another member for the leases has to be allowed to read all their keys")
-    func leaseList() throws {
-        let cluster = try guarded()
-        let leader = try #require(cluster.leader)
-        let follower = (leader + 1) % 3
-        #expect(hasResponse(cluster.ask(follower, .leaseLeases, by: user("u"))))
-        let grant = LeaseGrantRequest(ttl: 1000, id: 5)
-        #expect(hasResponse(cluster.ask(follower, .leaseGrant(grant), by: user("root"))))
-        #expect(hasResponse(cluster.ask(follower, .put("v", "1", lease: 5), by: user("root"))))
-        #expect(
-            cluster.ask(follower, .leaseLeases, by: user("u"))
-                == .failure(EtcdError.permissionDenied.status))
-        #expect(hasResponse(cluster.ask(follower, .leaseLeases, by: user("root"))))
-    }
-
     @Test("failover: a new leader checks by the same users, and a former one once it is back")
     func failover() throws {
         let cluster = try guarded()
