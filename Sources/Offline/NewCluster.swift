@@ -52,7 +52,6 @@ package struct NewCluster: Equatable {
             try meta.set(.parentRevision, to: revision)
         }
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
-        try meta.remove(.membership)
         try meta.remove(.incarnation)
         // The desired replica count was set for the old cluster only.
         try meta.remove(.declaredMembers)

@@ -56,13 +56,13 @@ import Testing
     @Test("meta: bytes come back as they were, also none at all")
     func metaBytes() throws {
         let meta = try MetaTable(connection: store())
-        #expect(try meta.bytes(.membership) == nil)
+        #expect(try meta.bytes(.archive) == nil)
         for bytes in [[0, 1, 255], [], [7]] as [[UInt8]] {
-            try meta.set(.membership, to: bytes)
-            #expect(try meta.bytes(.membership) == bytes)
+            try meta.set(.archive, to: bytes)
+            #expect(try meta.bytes(.archive) == bytes)
         }
-        try meta.remove(.membership)
-        #expect(try meta.bytes(.membership) == nil)
+        try meta.remove(.archive)
+        #expect(try meta.bytes(.archive) == nil)
     }
 
     @Test("schema: a store of an older release lacks a table, gets it once, and keeps its rows")

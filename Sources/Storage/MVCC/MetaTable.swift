@@ -47,8 +47,6 @@ public struct MetaTable {
         case archive
         /// A lower bound on the current revision, set when a restore bumps the revision past that of the newest change.
         case revisionFloor = "revision_floor"
-        /// Unused: this release neither reads nor writes this row, and only removes it for a new cluster.
-        case membership
         /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"
         /// The version of the request that last set the desired size, to detect stale ones (`DeclareMembersRequest`).
