@@ -68,7 +68,7 @@ import Testing
         #expect(try table.roles().isEmpty && table.users().first?.roles == [])
     }
 
-    @Test("state: off at revision 1; on, a release that knows no users refuses the store")
+    @Test("state: off at revision 1; on, the stored format number changes")
     func state() throws {
         let connection = try store()
         let table = AuthTable(connection: connection)

@@ -24,7 +24,7 @@ extension Replica {
         }
         guard !repair.isStalled else { return }
         if ownStart < range.upperBound { publishOwn(through: range.upperBound.previous) }
-        // The first leader generates the incarnation; for a store from an older release, a later leader does.
+        // The first leader generates the incarnation, unless a migration has chosen it.
         if status.incarnation == 0 { status.incarnation = try store.incarnation() }
         settleOrphans(by: range)
         settleForwarded(by: range)

@@ -90,7 +90,7 @@ public struct FormatTable {
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
     }
 
-    /// If the store has format 1, records whether it needs auth, so that releases without auth can refuse it.
+    /// If the store has format 1, stores the number that every release uses for this auth setting.
     func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }

@@ -148,8 +148,7 @@ public struct AuthTable {
 
     /// Enables or disables authentication.
     ///
-    /// In format 1, enabling it also changes the stored format number. An older release without auth support then
-    /// refuses to open the store, instead of serving the data unprotected.
+    /// In format 1, enabling it also changes the stored format number (`Schema.formatVersionWithAuth`).
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)

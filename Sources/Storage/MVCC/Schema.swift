@@ -13,7 +13,7 @@
 public enum Schema {
     /// The value of the row `format` in `meta` for format 1; see `FormatTable` for later formats.
     public static let formatVersion: Int64 = 1
-    /// Replaces `formatVersion` while auth is enabled, so that releases without auth refuse the store.
+    /// Replaces `formatVersion` while auth is enabled; both numbers mean format 1.
     public static let formatVersionWithAuth: Int64 = 2
     /// Added to a key's version in the column `ver`; a tombstone has version 0, so it stores exactly this number.
     package static let versionBias: Int64 = 1 << 24

@@ -211,7 +211,7 @@ import Transport
         #expect(seen.suffix(2).first == seen.last)
     }
 
-    @Test("format: with auth on, a release that knows no users refuses the store")
+    @Test("format: the stored number changes while auth is on")
     func format() throws {
         let rig = try executor()
         #expect(try rig.executor.meta.value(.formatVersion) == Schema.formatVersionWithAuth)
