@@ -30,9 +30,7 @@ public struct Scenario {
     var unread: ClosedRange<UInt64> = 0...0
     /// The probability, per million, that a `BuggifyPoint` fires.
     var buggify: ClosedRange<UInt64> = 0...0
-    /// The fraction of seeds in which each machine's first process emulates the first release.
-    ///
-    /// That release stores no users and keeps no record of removed members.
+    /// The fraction of seeds that upgrade from the first release, which has no revision times and no receipts.
     var upgrade: ClosedRange<UInt64> = 0...0
     /// The fraction of seeds that start with the data of an etcd cluster.
     var etcd: ClosedRange<UInt64> = 0...0

@@ -56,21 +56,19 @@ import Testing
     @Test("meta: bytes come back as they were, also none at all")
     func metaBytes() throws {
         let meta = try MetaTable(connection: store())
-        #expect(try meta.bytes(.membership) == nil)
+        #expect(try meta.bytes(.archive) == nil)
         for bytes in [[0, 1, 255], [], [7]] as [[UInt8]] {
-            try meta.set(.membership, to: bytes)
-            #expect(try meta.bytes(.membership) == bytes)
+            try meta.set(.archive, to: bytes)
+            #expect(try meta.bytes(.archive) == bytes)
         }
-        try meta.remove(.membership)
-        #expect(try meta.bytes(.membership) == nil)
+        try meta.remove(.archive)
+        #expect(try meta.bytes(.archive) == nil)
     }
 
-    @Test(
-        "schema: a store of an older release lacks tables, gets them once, and keeps its rows",
-        arguments: ["removed_member", "auth_token"])
-    func upgrade(missing: String) throws {
-        let connection = try store()
-        try connection.execute("DROP TABLE \(missing)")
+    @Test("schema: a store of an older release lacks a table, gets it once, and keeps its rows")
+    func upgrade() throws {
+        let connection = try Connection(path: ":memory:")
+        try Schema.createOriginalTables(on: connection)
         try MemberTable(connection: connection).set(row(1, .voter))
         #expect(try Schema.exists(on: connection))
         #expect(try !Schema.isCurrent(on: connection))

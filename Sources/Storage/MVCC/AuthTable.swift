@@ -136,7 +136,7 @@ public struct AuthTable {
         deletePermissions = connection.statement("DELETE FROM auth_permission WHERE role = ?")
     }
 
-    /// Whether the tables exist; a store from an older release lacks them until a newer leader adds them.
+    /// Whether the tables exist; a new member has none until it applies its first entry.
     public static func exists(on connection: Connection) throws(StorageError) -> Bool {
         try Schema.hasTable("auth_token", on: connection)
     }
@@ -148,8 +148,7 @@ public struct AuthTable {
 
     /// Enables or disables authentication.
     ///
-    /// In format 1, enabling it also changes the stored format number. An older release without auth support then
-    /// refuses to open the store, instead of serving the data unprotected.
+    /// In format 1, enabling it also changes the stored format number (`Schema.formatVersionWithAuth`).
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)
