@@ -2,7 +2,7 @@
 // Belongs here: the page and its shapes. Elsewhere: PictureRows.swift (event selection), PictureStyle.swift (colors).
 // Time runs downward. A long run is cut to the part that ends shortly after the violation.
 
-/// The HTML timeline of a run; input strings are plain text and are escaped on output, except the names of `bands`.
+/// The HTML timeline of a run; input strings are plain text and are escaped on output.
 package struct TimelinePage {
     /// The name of the run, such as its seed.
     package let title: String
@@ -192,7 +192,7 @@ package struct TimelinePage {
         let top = y(rows.row(at: band.from)) - rowHeight / 2
         let bottom = max(y(rows.row(at: band.to)) - rowHeight / 2, top + 4)
         return "<rect class='band' x='\(x(lane) - 20)' y='\(top)' width='40' "
-            + "height='\(bottom - top)'><title>\(band.name), \(band.from.seconds) to "
+            + "height='\(bottom - top)'><title>\(escaped(band.name)), \(band.from.seconds) to "
             + "\(band.to.seconds)</title></rect>"
     }
 
