@@ -19,7 +19,8 @@ package struct SnapshotFile {
     /// The checksum at the end; nil on a database file that was copied out of a data directory.
     package let checksum: [UInt8]?
 
-    private static let sqliteMagic = Array("SQLite format 3\0".utf8)
+    /// The first bytes of every SQLite database.
+    package static let sqliteMagic = Array("SQLite format 3\0".utf8)
     private static let checksumBytes = 32
     private static let sectorBytes: UInt64 = 512
 

@@ -33,7 +33,7 @@ enum KineDump {
 
     /// Whether an SQLite header has a dump's `user_version`, and no server has switched the file to WAL mode.
     private static func isDump(header: [UInt8]) -> Bool {
-        header.starts(with: "SQLite format 3".utf8) && header[18] == 1
+        header.starts(with: SnapshotFile.sqliteMagic) && header[18] == 1
             && header[60..<64] == [0, 1, 0, 0]
     }
 

@@ -22,7 +22,6 @@ final class LayeredDatabase {
     private let methods: UnsafeMutablePointer<sqlite3_io_methods>
 
     private static let count = Atomic<UInt64>(0)
-    private static let magic = Array("SQLite format 3\0".utf8)
     private static let headerBytes = 100
     /// The offset of SQLite's lock-byte page, which is never written and so never appears in a WAL.
     private static let lockedByte: UInt64 = 1 << 30
@@ -32,7 +31,7 @@ final class LayeredDatabase {
     /// Whether a file has SQLite's header or is empty, in which case its WAL may hold all pages.
     static func recognizes(_ file: InputFile) throws(CommandError) -> Bool {
         guard file.byteCount >= UInt64(headerBytes) else { return file.byteCount == 0 }
-        return try file.bytes(at: 0, magic.count) == magic
+        return try file.bytes(at: 0, SnapshotFile.sqliteMagic.count) == SnapshotFile.sqliteMagic
     }
 
     /// - Parameter log: the database's WAL; it may hold all pages, with `file` empty.
