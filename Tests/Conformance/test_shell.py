@@ -104,6 +104,39 @@ def test_dump(server, tmp_path, monkeypatch):
     assert (tmp_path / "folder-wal").read_text() == "the user's"
 
 
+def refused_dump(server: Server, target: object, saying: str) -> None:
+    refused("shell", f"--endpoints={server.endpoint}", f".dump 127.0.0.1:{server.peer_port} {target}", saying=saying)
+
+
+def test_dump_refuses_the_directories_of_a_member(server, tmp_path, monkeypatch):
+    """A young member's db and db.pages are empty, like a file from mktemp."""
+    data, wal = tmp_path / "data", tmp_path / "wal"
+    store = data / "member/martlet"
+    with Server([f"--wal-dir={wal}"], data_dir=data) as young, Client(young.endpoint) as client:
+        client.put(b"k", b"v")
+        (tmp_path / "folder-link").symlink_to(store)
+        (tmp_path / "file-link").symlink_to(store / "db")
+        monkeypatch.chdir(store)
+        for target in (store / "db", store / "db.pages", store / "LOCK", "db", data / "db", data / "new",
+                       data / "member/new", wal / "new", wal / "martlet-log/LOCK", tmp_path / "folder-link/db",
+                       tmp_path / "file-link"):
+            refused_dump(server, target, "is inside a member's data or WAL directory")
+        assert not list(tmp_path.rglob("*-wal"))
+        assert client.get(b"k").value == b"v"
+    (tmp_path / "empty").touch()
+    assert shell(server, f".dump 127.0.0.1:{server.peer_port} {tmp_path / 'empty'}") == "OK\n"
+
+
+@pytest.mark.parametrize("files", [("db", "db.pages"), ("identity", "LOCK"), ("snap", "martlet/db.pages"),
+                                   ("owner", "LOCK")], ids=["layout 1", "first start", "linked member", "linked log"])
+def test_dump_recognizes_a_folder_of_a_member_without_its_parent(server, tmp_path, files):
+    for name in files:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
+    refused_dump(server, tmp_path / files[0], "is inside a member's data or WAL directory")
+    assert (tmp_path / files[0]).stat().st_size == 0
+
+
 @pytest.mark.parametrize("command, status", [(("shell", "SELECT * FROM keys"), 1), (("shell", ".cluster"), 1),
                                              (("shell", "--format=json", "SELECT * FROM keys"), 1),
                                              (("shell", "--format=csv", "SELECT * FROM keys"), 1), (("status",), 3)])

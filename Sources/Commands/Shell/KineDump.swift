@@ -39,6 +39,12 @@ enum KineDump {
 
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
+        // A member's files can be empty, and `mayReplace` accepts empty files for the sake of mktemp(1).
+        if let folder = DataLayout.memberFolder(containing: name) {
+            throw .refused(
+                "\(name) is inside a member's data or WAL directory, \(folder): choose a path outside it"
+            )
+        }
         guard mayReplace(name, if: isDump), mayReplace(name + "-wal", if: { _ in false }) else {
             throw .refused(
                 "\(name) or its -wal file exists, and is not a dump: choose another name")

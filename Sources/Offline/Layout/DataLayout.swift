@@ -74,6 +74,26 @@ package struct DataLayout {
         }
     }
 
+    /// Returns the outermost folder of a member's data or `--wal-dir` that contains `path`, after resolving links.
+    ///
+    /// A link or a mount can detach `member`, the store or the log from its parent, so each is recognized separately.
+    /// No file is read, because unrelated ancestors may have an unreadable `log` or `identity`.
+    package static func memberFolder(containing path: String) -> String? {
+        func has(_ names: String..., in folder: String) -> Bool {
+            names.allSatisfy { InputFile.isFile("\(folder)/\($0)") }
+        }
+        func isStore(_ folder: String) -> Bool {
+            has("db.pages", in: folder) || has("identity", "LOCK", in: folder)
+        }
+        let real = Paths.resolved(path) ?? Paths.resolved(DataDirectory.parent(of: path))
+        return sequence(first: real ?? "/") { $0 == "/" ? nil : DataDirectory.parent(of: $0) }
+            .reversed().first { folder in
+                isStore(folder) || isStore("\(folder)/\(storeSuffix)")
+                    || (has("snap", in: folder) && isStore("\(folder)/martlet"))
+                    || has("martlet-log/owner", in: folder) || has("owner", "LOCK", in: folder)
+            }
+    }
+
     /// Whether a file is the pointer to a log that is stored in another directory.
     static func isLogMark(_ path: String) throws(DiskError) -> Bool {
         try OverlayDisk().text(of: path, bytesMax: 64).hasPrefix("martlet log ")
