@@ -137,6 +137,16 @@ def test_dump_recognizes_a_folder_of_a_member_without_its_parent(server, tmp_pat
     assert (tmp_path / files[0]).stat().st_size == 0
 
 
+def test_dump_keeps_an_earlier_dump_with_added_tables(server, tmp_path):
+    dump = tmp_path / "k8s"
+    assert shell(server, f".dump 127.0.0.1:{server.peer_port} {dump}") == "OK\n"
+    with closing(sqlite3.connect(dump)) as connection:
+        connection.executescript("CREATE TABLE notes(text)")
+    before = dump.read_bytes()
+    refused_dump(server, dump, "has added tables")
+    assert dump.read_bytes() == before
+
+
 @pytest.mark.parametrize("command, status", [(("shell", "SELECT * FROM keys"), 1), (("shell", ".cluster"), 1),
                                              (("shell", "--format=json", "SELECT * FROM keys"), 1),
                                              (("shell", "--format=csv", "SELECT * FROM keys"), 1), (("status",), 3)])

@@ -37,6 +37,17 @@ enum KineDump {
             && header[60..<64] == [0, 1, 0, 0]
     }
 
+    /// Whether a database has no tables or views besides the dump's; false if it cannot be read.
+    private static func hasOnlyKineTable(_ path: String) -> Bool {
+        let others = "sqlite_master WHERE tbl_name != 'kine' AND tbl_name NOT GLOB 'sqlite_*'"
+        do throws(StorageError) {
+            return try Connection(path: path, readOnly: true)
+                .integer("SELECT count(*) FROM \(others)") == 0
+        } catch {
+            return false
+        }
+    }
+
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
         // A member's files can be empty, and `mayReplace` accepts empty files for the sake of mktemp(1).
@@ -45,9 +56,12 @@ enum KineDump {
                 "\(name) is inside a member's data or WAL directory, \(folder): choose a path outside it"
             )
         }
-        guard mayReplace(name, if: isDump), mayReplace(name + "-wal", if: { _ in false }) else {
+        guard mayReplace(name + "-wal", if: { _ in false }),
+            mayReplace(name, if: { isDump(header: $0) && hasOnlyKineTable(name) })
+        else {
             throw .refused(
-                "\(name) or its -wal file exists, and is not a dump: choose another name")
+                "\(name) or its -wal file exists, and is not a dump or has added tables: choose another name"
+            )
         }
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
