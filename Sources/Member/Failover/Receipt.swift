@@ -90,8 +90,20 @@ extension EntryReceipts {
     /// The receipts of one member's requests; nil if the list is malformed.
     func receipts(of member: MemberID) -> [Receipt]? {
         do throws(WireError) {
-            let all = try WireList<Receipt>(decoding: list).elements
-            return all.filter { $0.member == member.rawValue }
+            var reader = ProtoReader(list)
+            var found: [Receipt] = []
+            while let field = try reader.nextField() {
+                // A receipt is encoded with its member first, so the rest of another member's is not decoded.
+                var (ahead, isSkipped) = (reader, field.number != 1)
+                if !isSkipped {
+                    try ahead.nested(field) { (receipt) throws(WireError) in
+                        guard let first = try receipt.nextField(), first.number == 1 else { return }
+                        isSkipped = try receipt.uint64(first) != member.rawValue
+                    }
+                }
+                try isSkipped ? reader.skip(field) : reader.messages(field, into: &found)
+            }
+            return found.filter { $0.member == member.rawValue }
         } catch {
             return nil
         }
