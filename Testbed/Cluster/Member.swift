@@ -59,9 +59,7 @@ final class Member {
         guard let process else { return }
         isFrozen = true
         process.send(SIGSTOP)
-        try await wait { ProcessEntry(process.pid)?.isStopped ?? true }
-        // The process's other threads stop shortly after its main thread.
-        try await sleep(microseconds: .milliseconds(20))
+        try await wait { ProcessTable.isStopped(process.pid) }
     }
 
     func thaw() {

@@ -42,6 +42,12 @@ enum ProcessTable {
     /// The IDs of all processes, the newest first.
     static var all: [pid_t] { System.names(in: "/proc").compactMap { pid_t($0) }.sorted(by: >) }
 
+    /// Whether every thread of a process has stopped or exited; SIGSTOP does not stop them all at once.
+    static func isStopped(_ pid: pid_t) -> Bool {
+        System.names(in: "/proc/\(pid)/task").compactMap { pid_t($0) }
+            .allSatisfy { ProcessEntry($0)?.isStopped ?? true }
+    }
+
     /// The first of the candidates that holds the other end of an accepted connection.
     static func owner(of socket: Socket, among candidates: [pid_t]) -> pid_t? {
         let inode = testbed_socket_inode(UInt16(socket.remotePort), UInt16(socket.localPort))
