@@ -88,8 +88,8 @@ def test_requests_outlast_a_cut_that_ends_after_a_retransmission():
             cluster.network.cut(follower, leader)
             time.sleep(3.6)
             cluster.network.heal()
-            time.sleep(1.9)
-            assert max(swap.ended - swap.began for swap in load.swaps) > 3.5, "the waiting requests are not done"
+            wait_until(lambda: any(swap.ended - swap.began > 3.5 for swap in load.swaps),
+                       "the waiting requests are done", 1.9)
         load.verify()
         assert not load.failures
 
