@@ -33,15 +33,35 @@ enum KineDump {
 
     /// Whether an SQLite header has a dump's `user_version`, and no server has switched the file to WAL mode.
     private static func isDump(header: [UInt8]) -> Bool {
-        header.starts(with: "SQLite format 3".utf8) && header[18] == 1
+        header.starts(with: SnapshotFile.sqliteMagic) && header[18] == 1
             && header[60..<64] == [0, 1, 0, 0]
+    }
+
+    /// Whether a database has no tables or views besides the dump's; false if it cannot be read.
+    private static func hasOnlyKineTable(_ path: String) -> Bool {
+        let others = "sqlite_master WHERE tbl_name != 'kine' AND tbl_name NOT GLOB 'sqlite_*'"
+        do throws(StorageError) {
+            return try Connection(path: path, readOnly: true)
+                .integer("SELECT count(*) FROM \(others)") == 0
+        } catch {
+            return false
+        }
     }
 
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
-        guard mayReplace(name, if: isDump), mayReplace(name + "-wal", if: { _ in false }) else {
+        // A member's files can be empty, and `mayReplace` accepts empty files for the sake of mktemp(1).
+        if let folder = DataLayout.memberFolder(containing: name) {
             throw .refused(
-                "\(name) or its -wal file exists, and is not a dump: choose another name")
+                "\(name) is inside a member's data or WAL directory, \(folder): choose a path outside it"
+            )
+        }
+        guard mayReplace(name + "-wal", if: { _ in false }),
+            mayReplace(name, if: { isDump(header: $0) && hasOnlyKineTable(name) })
+        else {
+            throw .refused(
+                "\(name) or its -wal file exists, and is not a dump or has added tables: choose another name"
+            )
         }
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
