@@ -129,7 +129,7 @@ extension Network {
             switch link.channel {
             case .log:
                 dialer.add(.connected(MemberID(link.accepted.member)))
-                acceptor.add(.connected(MemberID(hello.from)))
+                acceptor.add(.connected(hello.sender))
                 acceptor.add(
                     .peerReportedLog(
                         MemberID(hello.from), lastIndex: LogIndex(hello.history.lastIndex)))
@@ -142,7 +142,7 @@ extension Network {
                     .forwardReady(MemberID(link.accepted.member), checksTerm: link.checksTerm))
             }
             dialBack(link)
-            if acceptor.directory.isProvisionalPeer(hello.from) {
+            if acceptor.directory.isProvisionalPeer(hello.sender) {
                 world.marks.reach(.strangerAdmitted)
                 update(acceptor, acceptor.directory.reachable)
             }

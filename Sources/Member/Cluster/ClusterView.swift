@@ -21,7 +21,7 @@ struct ClusterView: Equatable, Sendable {
     }
 
     struct Peer: Equatable, Sendable {
-        let id: UInt64
+        let id: MemberID
         var contact: Contact
         /// The highest index up to which the peer's log matches the leader's.
         var match: LogIndex
@@ -37,12 +37,12 @@ struct ClusterView: Equatable, Sendable {
     /// The index of the last entry on the leader's own disk.
     var lastIndex: LogIndex = .zero
 
-    func contact(with id: UInt64) -> Contact {
+    func contact(with id: MemberID) -> Contact {
         peers.first { $0.id == id }?.contact ?? .none
     }
 
     /// Whether a member's match index has reached 90% of the leader's last index, as in etcd (K6).
-    func isCaughtUp(_ id: UInt64) -> Bool {
+    func isCaughtUp(_ id: MemberID) -> Bool {
         guard let peer = peers.first(where: { $0.id == id }) else { return false }
         return Double(peer.match.rawValue) >= Double(lastIndex.rawValue) * 0.9
     }

@@ -5,6 +5,7 @@
 // A member is never removed for being unresponsive, missing from DNS or told to stop: all of these also happen in a
 // partition or a rolling update. Only members outside the desired cluster size are removed.
 
+package import Raft
 package import Storage
 
 /// The desired cluster size.
@@ -66,23 +67,23 @@ package struct DesiredMembership: Sendable {
     /// - Parameters:
     ///   - down: the members that are not connected to the leader.
     ///   - responsive: the members that respond to the leader.
-    package func nextToRemove(down: [UInt64], responsive: [UInt64]) -> MemberRow? {
+    package func nextToRemove(down: [MemberID], responsive: [MemberID]) -> MemberRow? {
         let surplus = surplus
         // Remove disconnected members first, which shrinks the quorum for the next removal.
-        if let member = surplus.first(where: { down.contains($0.id) }) { return member }
+        if let member = surplus.first(where: { down.contains($0.member) }) { return member }
         guard let next = surplus.first, next.role == .voter else { return surplus.first }
         // Wait for pending promotions, or the cluster would temporarily tolerate one failure fewer. But wait only if
         // the voters that stay are a majority: surplus members eventually stop even if they are not removed, and would
         // then take the quorum with them.
-        let nextToRemove = surplus.map(\.id)
-        let staying = members.filter { !nextToRemove.contains($0.id) }
+        let nextToRemove = surplus.map(\.member)
+        let staying = members.filter { !nextToRemove.contains($0.member) }
         let isMajorityStaying =
             staying.count { $0.role == .voter } > surplus.count { $0.role == .voter }
         guard isMajorityStaying else { return next }
-        let responsiveStaying = staying.filter { responsive.contains($0.id) }
+        let responsiveStaying = staying.filter { responsive.contains($0.member) }
         let isGrowing =
             responsiveStaying.contains { $0.role == .joining }
-            || nextToPromote(among: responsiveStaying.filter { $0.role == .learner }.map(\.id))
+            || nextToPromote(among: responsiveStaying.filter { $0.role == .learner }.map(\.member))
                 != nil
         return isGrowing ? nil : next
     }
@@ -120,10 +121,10 @@ package struct DesiredMembership: Sendable {
     ///
     /// An even number of voters enlarges the quorum but tolerates no more failures. So with three voters, for example,
     /// a learner waits until a second learner is ready or a voter leaves.
-    package func nextToPromote(among ready: [UInt64]) -> UInt64? {
-        let leaving = surplus.map(\.id)
+    package func nextToPromote(among ready: [MemberID]) -> MemberID? {
+        let leaving = surplus.map(\.member)
         let ready = ready.filter { !leaving.contains($0) }
-        let voters = members.count { $0.role != .learner && !leaving.contains($0.id) }
+        let voters = members.count { $0.role != .learner && !leaving.contains($0.member) }
         guard voters.isMultiple(of: 2) || ready.count > 1 else { return nil }
         return ready.first
     }

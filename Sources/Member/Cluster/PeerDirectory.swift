@@ -25,7 +25,7 @@ package final class PeerDirectory {
     private var provisionalPeers: [MemberRow] = []
 
     /// Known members that have taken part in consensus since this process started.
-    private var participants: [UInt64] = []
+    private var participants: [MemberID] = []
     /// Whether some voter may have no client URLs in the table yet, so that only `participants` can show that it ran.
     private var awaitsInitialMembers = true
 
@@ -43,7 +43,7 @@ package final class PeerDirectory {
     /// The persisted outcome of the migration from etcd; nil if there was none.
     package private(set) var migrationState: MigrationState?
 
-    private let ownID: UInt64
+    private let ownID: MemberID
     private let isBootstrapping: Bool
     private let isUndecided: Bool
     private let status: SharedStatus
@@ -58,7 +58,7 @@ package final class PeerDirectory {
     ///   - isUndecided: whether this initial member has applied nothing, and so cannot know if the bootstrap completed.
     ///   - status: the source of the current leader.
     init(
-        _ rows: [MemberRow], ownID: UInt64, isBootstrapping: Bool, isUndecided: Bool = false,
+        _ rows: [MemberRow], ownID: MemberID, isBootstrapping: Bool, isUndecided: Bool = false,
         status: SharedStatus
     ) {
         self.rows = rows
@@ -78,7 +78,7 @@ package final class PeerDirectory {
     ) {
         let isInitialMember = !stored.initialMembers.isEmpty
         self.init(
-            stored.initialMembers + stored.peers, ownID: stored.identity.memberID,
+            stored.initialMembers + stored.peers, ownID: stored.identity.member,
             isBootstrapping: isInitialMember && store.isBlank,
             isUndecided: isInitialMember && store.isUndecided,
             status: status)
@@ -117,12 +117,12 @@ package final class PeerDirectory {
         self.removed = removed
         hasLoadedMemberTable = true
         awaitsInitialMembers = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
-        let isCurrent = rows.contains { $0.id == ownID } || removed.contains(ownID)
+        let isCurrent = rows.contains { $0.member == ownID } || removed.contains(ownID.rawValue)
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.id) }
         // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
         provisionalPeers.removeAll { peer in
-            peer.id != status.leader?.rawValue ?? 0 || removed.contains(peer.id)
-                || urls(of: peer.id).contains { peer.peerURLs.contains($0) }
+            peer.member != status.leader ?? .nobody || removed.contains(peer.id)
+                || urls(of: peer.member).contains { peer.peerURLs.contains($0) }
         }
         checkOwnURL()
     }
@@ -138,7 +138,7 @@ package final class PeerDirectory {
         _ hello: PeerHello, presenting certificate: (any HostCertificate)? = nil,
         by identity: Identity
     ) -> Supersession? {
-        if hello.clusterID == identity.clusterID, hello.to == ownID {
+        if hello.clusterID == identity.clusterID, hello.to == ownID.rawValue {
             status.hasNoInboundPeer = false
             checkOwnURL()
         }
@@ -191,8 +191,8 @@ package final class PeerDirectory {
         case .appendAccepted(let match) where match > .zero: break
         default: return
         }
-        let member = message.from.rawValue
-        guard !participants.contains(member), rows.contains(where: { $0.id == member }) else {
+        let member = message.from
+        guard !participants.contains(member), rows.contains(where: { $0.member == member }) else {
             return
         }
         participants.append(member)
@@ -201,7 +201,7 @@ package final class PeerDirectory {
     /// The response to a member that starts without data (K10); nil if this member has no reliable information.
     package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse?
     {
-        let hasTakenPart = participants.contains(request.memberID)
+        let hasTakenPart = participants.contains(MemberID(request.memberID))
         // Respond only from a reliable table. An outdated one may omit a member, or list it as never started although
         // it ran and then lost its disk.
         let mayRespond =
@@ -215,7 +215,7 @@ package final class PeerDirectory {
         response.hasParticipated = hasTakenPart
         guard hasLoadedMemberTable else { return response }
         // A new leader's member table may be stale until an entry of its own term is committed.
-        response.mayBeStale = status.leader?.rawValue != ownID || status.appliedTerm != status.term
+        response.mayBeStale = status.leader != ownID || status.appliedTerm != status.term
         response.members = rows.map(WireMember.init)
         response.isRemoved = request.memberID != 0 && removed.contains(request.memberID)
         return response
@@ -265,10 +265,10 @@ package final class PeerDirectory {
                     + "clusters was bootstrapped again; see \"Split brain\" in Troubleshooting.md")
         }
         if let text = removalText(of: hello.from) { return .refuse(.removedMember, text) }
-        let known = urls(of: hello.from)
+        let known = urls(of: hello.sender)
         let check = CloneCheck(
             listedURLs: known, connectedFrom: connectedFrom,
-            isOnlyOtherVoter: status.leader == nil && isOnlyOtherVoter(hello.from))
+            isOnlyOtherVoter: status.leader == nil && isOnlyOtherVoter(hello.sender))
         if let text = check.refusal(of: hello) { return .refuse(.unknownMember, text) }
         let hasNewURL = !known.contains(hello.url) && isCredible(hello)
         let urls = hasNewURL ? known + [hello.url] : known
@@ -311,8 +311,8 @@ package final class PeerDirectory {
         return certificate.isForMember(at: row.peerURLs)
     }
 
-    private func urls(of member: UInt64) -> [String] {
-        (rows + seedMembers).filter { $0.id == member }.flatMap(\.peerURLs)
+    private func urls(of member: MemberID) -> [String] {
+        (rows + seedMembers).filter { $0.member == member }.flatMap(\.peerURLs)
     }
 
     /// Whether a peer with an unknown ID or URL may have been added or moved while this member was offline.
@@ -333,19 +333,20 @@ package final class PeerDirectory {
     /// channel), which is all that this member needs. Forwarded requests and page requests are refused. A known member
     /// at a new URL still needs an up-to-date log, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
-        let leader = status.leader?.rawValue
+        let leader = status.leader
         let incarnation = status.incarnation
-        guard leader == nil || leader == hello.from, !hello.url.isEmpty else { return false }
+        guard leader == nil || leader == hello.sender, !hello.url.isEmpty else { return false }
         let isUpToDate =
-            hello.history.last.isAtLeastAsUpToDate(as: status.last) || isOnlyOtherVoter(hello.from)
+            hello.history.last.isAtLeastAsUpToDate(as: status.last)
+            || isOnlyOtherVoter(hello.sender)
         guard incarnation != 0 else {
-            return hello.channel == .log && (isUpToDate || urls(of: hello.from).isEmpty)
+            return hello.channel == .log && (isUpToDate || urls(of: hello.sender).isEmpty)
         }
         return incarnation == hello.history.incarnation && isUpToDate
     }
 
-    private func isOnlyOtherVoter(_ member: UInt64) -> Bool {
-        let voters = rows.filter { $0.role == .voter }.map(\.id)
+    private func isOnlyOtherVoter(_ member: MemberID) -> Bool {
+        let voters = rows.filter { $0.role == .voter }.map(\.member)
         return hasLoadedMemberTable && voters.count == 2 && voters.contains(ownID)
             && voters.contains(member)
     }
@@ -364,11 +365,11 @@ package final class PeerDirectory {
     package func hasUnknownURL(_ hello: PeerHello) -> Bool {
         guard !hello.url.isEmpty, !removed.contains(hello.from) else { return false }
         let provisionalURLs = provisionalPeers.filter { $0.id == hello.from }.flatMap(\.peerURLs)
-        return !(urls(of: hello.from) + provisionalURLs).contains(hello.url)
+        return !(urls(of: hello.sender) + provisionalURLs).contains(hello.url)
     }
 
-    package func isProvisionalPeer(_ member: UInt64) -> Bool {
-        return provisionalPeers.contains { $0.id == member }
+    package func isProvisionalPeer(_ member: MemberID) -> Bool {
+        return provisionalPeers.contains { $0.member == member }
     }
 }
 

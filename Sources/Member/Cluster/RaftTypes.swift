@@ -2,6 +2,7 @@
 // Belongs here: conversions that several files need. Never here: fields of encoded messages (their codecs).
 // Source: Storage and Etcd do not depend on Raft, so they keep both as numbers.
 
+package import Calls
 internal import Etcd
 package import Raft
 package import Storage
@@ -21,6 +22,11 @@ extension MemberRow {
 extension StoreState {
     /// The index of the last entry that this state includes.
     var logIndex: LogIndex { LogIndex(index) }
+}
+
+extension PeerHello {
+    /// The member that sent the hello.
+    package var sender: MemberID { MemberID(from) }
 }
 
 extension Identity {

@@ -4,6 +4,7 @@
 // Source: Rules.md K3-K6. K3 is as in etcd 3.5.30 and 3.6.11, which let a cluster grow while a minority is down.
 
 internal import Etcd
+internal import Raft
 internal import Storage
 
 /// Validates one membership change against the members before the change.
@@ -11,7 +12,7 @@ struct ReconfigurationRules {
     let members: [MemberRow]
     let view: ClusterView
     /// The leader's ID; the leader always counts as connected.
-    let ownID: UInt64
+    let ownID: MemberID
 
     private var voters: [MemberRow] { members.filter { !$0.isLearner } }
 
@@ -24,12 +25,12 @@ struct ReconfigurationRules {
 
     /// Counts the voters that have been connected for `ClusterView.steadyMilliseconds`, including this member.
     private func connected(_ voters: [MemberRow]) -> Int {
-        voters.count { $0.id == ownID || view.contact(with: $0.id) == .steady }
+        voters.count { $0.member == ownID || view.contact(with: $0.member) == .steady }
     }
 
     /// Counts the responsive voters, including this member.
     private func responsive(_ voters: [MemberRow]) -> Int {
-        voters.count { $0.id == ownID || view.contact(with: $0.id).isResponsive }
+        voters.count { $0.member == ownID || view.contact(with: $0.member).isResponsive }
     }
 
     /// Refuses an addition unless enough existing voters are started and connected to form the enlarged quorum.
@@ -59,10 +60,10 @@ struct ReconfigurationRules {
     }
 
     /// Refuses to remove a voter if the remaining voters would have no quorum; a learner can always be removed.
-    func checkRemoving(_ id: UInt64) throws(EtcdError) {
+    func checkRemoving(_ id: MemberID) throws(EtcdError) {
         let voters = voters
-        guard voters.contains(where: { $0.id == id }) else { return }
-        let rest = voters.filter { $0.id != id }
+        guard voters.contains(where: { $0.member == id }) else { return }
+        let rest = voters.filter { $0.member != id }
         guard Self.started(rest) >= Self.quorum(of: rest.count) else {
             throw .notEnoughStartedMembers
         }

@@ -50,6 +50,6 @@ extension Executor {
     private func support(for format: StoreFormat) -> FormatSupport {
         FormatSupport(
             for: format, members: members, view: clusterView(),
-            own: (identity.memberID, settings.acceptedFormat))
+            own: (identity.member, settings.acceptedFormat))
     }
 }

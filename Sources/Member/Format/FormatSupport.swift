@@ -3,6 +3,7 @@
 // Source: Documentation/internals/Formats.md. Every Raft message states the newest format that its sender accepts.
 
 internal import Etcd
+internal import Raft
 internal import Storage
 
 /// The members that prevent the cluster from using a format.
@@ -17,15 +18,15 @@ struct FormatSupport: Equatable {
     ///   - own: the leader, and the newest format that it accepts.
     init(
         for format: StoreFormat, members: [MemberRow], view: ClusterView,
-        own: (id: UInt64, format: StoreFormat)
+        own: (id: MemberID, format: StoreFormat)
     ) {
-        for member in members {
-            let peer = view.peers.first { $0.id == member.id }
-            guard let accepted = member.id == own.id ? own.format : peer?.format else {
-                unreachable.append(member)
+        for row in members {
+            let peer = view.peers.first { $0.id == row.member }
+            guard let accepted = row.member == own.id ? own.format : peer?.format else {
+                unreachable.append(row)
                 continue
             }
-            if accepted < format { refusing.append(member) }
+            if accepted < format { refusing.append(row) }
         }
         #if SIMULATION
             if ServerBug.formatIgnoresOldMember.isPlanted { refusing = [] }

@@ -20,7 +20,7 @@ struct PublishedMembers {
     }
 
     /// This member's ID; `own` is the row that the table should have for it.
-    private let id: UInt64
+    private let id: MemberID
     private let own: MemberRow
     /// The published members; valid only while `isKnown`.
     private(set) var rows: [MemberRow] = []
@@ -40,7 +40,7 @@ struct PublishedMembers {
     /// The index that a learner must reach to be promoted, and when it was sampled.
     private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
 
-    init(of id: UInt64, publishing own: MemberRow) {
+    init(of id: MemberID, publishing own: MemberRow) {
         (self.id, self.own) = (id, own)
     }
 
@@ -57,16 +57,16 @@ struct PublishedMembers {
     ) -> Bool {
         (self.rows, self.declared) = (rows, declared)
         isKnown = true
-        isOwnRowStale = rows.contains { $0.id == id && !$0.isPublished(as: own) }
-        guard !isRemoved, removed.contains(id) else { return false }
+        isOwnRowStale = rows.contains { $0.member == id && !$0.isPublished(as: own) }
+        guard !isRemoved, removed.contains(id.rawValue) else { return false }
         isRemoved = true
         return true
     }
 
     /// Whether `newer` changes this member's peer URLs.
     func hasMoved(in newer: [MemberRow]) -> Bool {
-        guard let before = rows.first(where: { $0.id == id }) else { return false }
-        return newer.contains { $0.id == id && $0.peerURLs != before.peerURLs }
+        guard let before = rows.first(where: { $0.member == id }) else { return false }
+        return newer.contains { $0.member == id && $0.peerURLs != before.peerURLs }
     }
 
     /// Marks the table as unreadable.

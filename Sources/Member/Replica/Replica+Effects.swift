@@ -78,8 +78,8 @@ extension Replica {
             let base = EntryID(term: Term(term), index: LogIndex(first - 1))
             return try perform(node.step(.loaded(found, after: base, for: request.member)))
         }
-        let begin = log.firstIndex
-        guard first < begin, LogIndex(begin - 1) <= node.applied else {
+        let begin = LogIndex(log.firstIndex)
+        guard request.from < begin, begin.previous <= node.applied else {
             return deferRead(request)
         }
         logReleased(before: begin)

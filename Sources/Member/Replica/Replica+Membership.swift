@@ -117,7 +117,7 @@ extension Replica {
             let progress = node.progress(of: row.member)
             view.peers.append(
                 ClusterView.Peer(
-                    id: row.id,
+                    id: row.member,
                     contact: publishedMembers.contact(
                         with: row.member, isResponsive: progress?.isActive ?? false, now: now),
                     match: progress?.match ?? .zero,
@@ -150,11 +150,11 @@ extension Replica {
     /// Returns whether the executor would accept a promotion of the learner in `row` (Executor+Cluster.swift).
     private func isPromotable(_ row: MemberRow) -> Bool {
         let view = clusterView
-        guard view.isCaughtUp(row.id), !row.clientURLs.isEmpty else { return false }
+        guard view.isCaughtUp(row.member), !row.clientURLs.isEmpty else { return false }
         guard settings.executor.strictReconfigCheck else { return true }
         do throws(EtcdError) {
             try ReconfigurationRules(
-                members: publishedMembers.rows, view: view, ownID: settings.identity.memberID
+                members: publishedMembers.rows, view: view, ownID: settings.identity.member
             ).checkPromoting()
             return true
         } catch {
@@ -176,14 +176,15 @@ extension Replica {
             return progress.match >= mark && isPromotable(row)
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }
-        let learners = ready.filter { $0.role == .learner }.map(\.id)
+        let learners = ready.filter { $0.role == .learner }.map(\.member)
         guard
-            let next = joining?.id
+            let next = joining?.member
                 ?? publishedMembers.desiredMembership.nextToPromote(among: learners)
         else { return }
         queue(
             ReplicaRequest(
-                origin: .replica, body: .memberPromote(.with { $0.id = next }), byteCount: 64,
+                origin: .replica, body: .memberPromote(.with { $0.id = next.rawValue }),
+                byteCount: 64,
                 principal: .member))
     }
 }

@@ -160,7 +160,7 @@ package final class Replica {
         self.status = status
         self.output = output
         publishedMembers = PublishedMembers(
-            of: settings.identity.memberID, publishing: settings.member)
+            of: settings.identity.member, publishing: settings.member)
         publication = Publication(loopCount: settings.loopCount)
         ticks = RaftTicker(
             milliseconds: settings.tickMilliseconds, lateMilliseconds: settings.lateMilliseconds)
@@ -258,10 +258,10 @@ package final class Replica {
     }
 
     /// Notifies Raft that the entries before `first` were removed from the log on disk.
-    package func logReleased(before first: UInt64) {
-        guard first > 1, LogIndex(first - 1) <= node.applied else { return }
+    package func logReleased(before first: LogIndex) {
+        guard first > LogIndex(1), first.previous <= node.applied else { return }
         guarded { () throws(StorageError) in
-            try perform(node.step(.compacted(through: LogIndex(first - 1))))
+            try perform(node.step(.compacted(through: first.previous)))
         }
     }
 

@@ -11,7 +11,7 @@ package enum ReplicaNotification: Sendable {
     case logFull
     case logFailed(StorageError)
     /// The entries before this index were removed from the log.
-    case logReleased(before: UInt64)
+    case logReleased(before: LogIndex)
     /// A Raft message from another member.
     case message(Message, stamp: SenderStamp)
     /// The leader's responses to forwarded requests.

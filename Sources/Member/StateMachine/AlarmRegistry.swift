@@ -4,6 +4,7 @@
 // must be cleared by an operator.
 
 internal import Etcd
+internal import Raft
 internal import Storage
 
 /// Why the store raised NOSPACE automatically; persisted, so that later leaders can clear the alarm.
@@ -22,12 +23,12 @@ struct AlarmRegistry {
     private let table: AlarmTable
     private let meta: MetaTable
     /// This member's id, under which automatic alarms are raised.
-    private let ownID: UInt64
+    private let ownID: MemberID
     private(set) var rows: [AlarmRow]
     /// Whether NOSPACE was raised because of the quota, and so clears automatically.
     private(set) var isRaisedByQuota: Bool
 
-    init(connection: Connection, ownID: UInt64) throws(StorageError) {
+    init(connection: Connection, ownID: MemberID) throws(StorageError) {
         table = AlarmTable(connection: connection)
         meta = MetaTable(connection: connection)
         self.ownID = ownID
@@ -63,12 +64,12 @@ struct AlarmRegistry {
     mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         try clearNoSpace(cause)
         // If this member's alarm exists without a cause, an operator raised it. Record none, so that it stays raised.
-        let row = AlarmRow(member: ownID, kind: AlarmType.noSpace.rawValue)
+        let row = AlarmRow(member: ownID.rawValue, kind: AlarmType.noSpace.rawValue)
         if rows.contains(row) {
             guard try !causes(of: ownID).isEmpty else { return }
         }
         try raise(row)
-        try meta.set(cause.name, to: Int64(bitPattern: ownID))
+        try meta.set(cause.name, to: Int64(bitPattern: ownID.rawValue))
         if cause == .quota { isRaisedByQuota = true }
     }
 
@@ -77,12 +78,12 @@ struct AlarmRegistry {
         if cause == .quota { isRaisedByQuota = false }
         guard let member = try meta.value(cause.name).map(UInt64.init(bitPattern:)) else { return }
         try meta.remove(cause.name)
-        guard try causes(of: member).isEmpty else { return }
+        guard try causes(of: MemberID(member)).isEmpty else { return }
         try clear(AlarmRow(member: member, kind: AlarmType.noSpace.rawValue))
     }
 
     /// Removes the recorded causes of a member's alarm, because an operator has raised or cleared it.
-    mutating func forgetNoSpaceCauses(of member: UInt64) throws(StorageError) {
+    mutating func forgetNoSpaceCauses(of member: MemberID) throws(StorageError) {
         for cause in try causes(of: member) {
             try meta.remove(cause.name)
             if cause == .quota { isRaisedByQuota = false }
@@ -90,10 +91,10 @@ struct AlarmRegistry {
     }
 
     /// Returns why the store raised NOSPACE for a member; empty if it did not.
-    private func causes(of member: UInt64) throws(StorageError) -> [NoSpaceCause] {
+    private func causes(of member: MemberID) throws(StorageError) -> [NoSpaceCause] {
         var causes: [NoSpaceCause] = []
         for cause in NoSpaceCause.allCases
-        where try meta.value(cause.name) == Int64(bitPattern: member) {
+        where try meta.value(cause.name) == Int64(bitPattern: member.rawValue) {
             causes.append(cause)
         }
         return causes

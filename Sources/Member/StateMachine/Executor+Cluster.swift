@@ -50,7 +50,7 @@ extension Executor {
         guard row.isLearner || members.contains(where: { !$0.isLearner && $0.id != row.id }) else {
             throw .refused(.notEnoughStartedMembers)
         }
-        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(row.id) }
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(row.member) }
         try storing { () throws(StorageError) in try memberRegistry.remove(row.id) }
         return memberListResponse()
     }
@@ -68,7 +68,7 @@ extension Executor {
         guard row.isLearner else { throw .refused(.memberNotLearner) }
         // A member must publish its client URLs before it may vote. `BootstrapPlan` takes a member without client URLs
         // for one that never started, and would let a voter that lost its disk start again under its old id.
-        guard clusterView().isCaughtUp(row.id), !row.clientURLs.isEmpty else {
+        guard clusterView().isCaughtUp(row.member), !row.clientURLs.isEmpty else {
             throw .refused(.learnerNotReady)
         }
         try checkIfStrict { rules throws(EtcdError) in try rules.checkPromoting() }
@@ -96,14 +96,14 @@ extension Executor {
         _ request: MemberReplaceRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
         let old = try member(request.oldID)
-        guard old.id != identity.memberID, clusterView().contact(with: old.id) == .none else {
+        guard old.member != identity.member, clusterView().contact(with: old.member) == .none else {
             throw .refused(.memberExists)
         }
         #if SIMULATION
             if ServerBug.lostIDKept.isPlanted { return memberAddResponse(old) }
         #endif
         // The replacement does not vote yet, so the quorum check is the same as for removing the old member.
-        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(old.id) }
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(old.member) }
         let id = ClusterIdentity.addedMemberID(peerURLs: old.peerURLs, nonce: nonce)
         try refuseUsedID(id)
         let row = MemberRow(
@@ -125,7 +125,7 @@ extension Executor {
         do throws(EtcdError) {
             try check(
                 ReconfigurationRules(
-                    members: members, view: clusterView(), ownID: identity.memberID))
+                    members: members, view: clusterView(), ownID: identity.member))
         } catch {
             throw .refused(error)
         }

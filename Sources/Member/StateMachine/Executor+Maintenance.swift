@@ -3,6 +3,7 @@
 // Source: Rules.md C1-C5, M2-M4.
 
 internal import Etcd
+internal import Raft
 internal import Storage
 
 extension Executor {
@@ -52,7 +53,7 @@ extension Executor {
                 }
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {
-                        try alarmRegistry.forgetNoSpaceCauses(of: request.memberID)
+                        try alarmRegistry.forgetNoSpaceCauses(of: MemberID(request.memberID))
                     }
                     try alarmRegistry.raise(row)
                 }
@@ -62,7 +63,7 @@ extension Executor {
             if alarms.contains(row) {
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {
-                        try alarmRegistry.forgetNoSpaceCauses(of: request.memberID)
+                        try alarmRegistry.forgetNoSpaceCauses(of: MemberID(request.memberID))
                     }
                     try alarmRegistry.clear(row)
                 }

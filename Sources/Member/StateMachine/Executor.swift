@@ -136,7 +136,7 @@ package final class Executor {
         logins = try LoginRegistry(
             connection: connection, lifetimeMilliseconds: settings.loginLifetimeMilliseconds,
             now: now, onRow: onRow)
-        alarmRegistry = try AlarmRegistry(connection: connection, ownID: identity.memberID)
+        alarmRegistry = try AlarmRegistry(connection: connection, ownID: identity.member)
         memberRegistry = try MemberRegistry(connection: connection)
         compaction = CompactionMark(try compactor.compacted())
         var leases = LeaseClock()

@@ -4,6 +4,7 @@
 // Source: Docs.docc/Pages.md, "Checkpoint"; the interval bounds memory, log length and time to recover.
 
 internal import Etcd
+internal import Raft
 package import Storage
 
 /// Checkpoint events for the host (the server or the simulator); the replica gets separate notifications.
@@ -349,7 +350,7 @@ package final class CheckpointWork: @unchecked Sendable {
     private func releaseLog(through index: UInt64) {
         let space = withSpace { $0 }
         space.release(log, through: index)
-        notify(.logReleased(before: log.firstIndex))
+        notify(.logReleased(before: LogIndex(log.firstIndex)))
     }
 
     // Checkpoints that hit a full disk or a corrupt page are retried; other database file errors are fatal.

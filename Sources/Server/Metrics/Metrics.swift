@@ -3,6 +3,7 @@
 // Source: etcd's /metrics. Some *_total metrics are gauges in etcd, and keep that type here.
 
 internal import Etcd
+internal import Member
 internal import Raft
 internal import Settings
 import Synchronization
@@ -50,7 +51,7 @@ final class Metrics: Sendable {
         peers.register(&registry, ownID: identity.memberID)
         certificates.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
-        archive = ArchiveMetrics(&registry, member: MemberID(identity.memberID))
+        archive = ArchiveMetrics(&registry, member: identity.memberID)
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)
         identity.register(&registry)
@@ -78,7 +79,7 @@ final class Metrics: Sendable {
 
 /// The IDs and versions that the info metrics expose.
 struct MetricIdentity: Sendable {
-    let memberID: UInt64
+    let memberID: MemberID
     /// The version that clients see, such as 3.5.16.
     let serverVersion: String
     /// The major and minor parts of `serverVersion`.
@@ -87,7 +88,7 @@ struct MetricIdentity: Sendable {
     fileprivate func register(_ registry: inout MetricRegistry) {
         registry.info(
             "etcd_server_id", "1, with the member's id as label.", label: "server_id",
-            value: String(memberID, radix: 16))
+            value: memberID.idText)
         registry.info(
             "etcd_server_version", "1, with the served version as label.", label: "server_version",
             value: serverVersion)

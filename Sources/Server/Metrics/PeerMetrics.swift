@@ -3,6 +3,7 @@
 // Source: etcd's /metrics; its labels To, From, Remote and Local are member IDs in hexadecimal.
 
 internal import Member
+internal import Raft
 import Synchronization
 
 /// The metrics of one peer; thread-safe.
@@ -77,22 +78,22 @@ final class TransferCounts: Sendable {
 
 /// The metrics of all current peers; thread-safe.
 final class PeerMetrics: Sendable {
-    private let members = Mutex<[(id: UInt64, counts: PeerCounts)]>([])
+    private let members = Mutex<[(id: MemberID, counts: PeerCounts)]>([])
 
     /// Returns a peer's metrics, or a throwaway instance if `update` has not listed the peer.
     ///
     /// Connections to a removed member close some seconds later, and must not recreate its series.
-    func counts(of member: UInt64) -> PeerCounts {
+    func counts(of member: MemberID) -> PeerCounts {
         let known = members.withLock { members in
             members.first(where: { $0.id == member })?.counts
         }
         return known ?? PeerCounts()
     }
 
-    var all: [(id: UInt64, counts: PeerCounts)] { members.withLock { $0 } }
+    var all: [(id: MemberID, counts: PeerCounts)] { members.withLock { $0 } }
 
     /// Sets the current peers, adding and removing their series.
-    func update(_ ids: [UInt64]) {
+    func update(_ ids: [MemberID]) {
         members.withLock { members in
             members.removeAll { member in !ids.contains(member.id) }
             for id in ids where !members.contains(where: { $0.id == id }) {
@@ -178,8 +179,8 @@ final class PeerMetrics: Sendable {
         ]
     }
 
-    func register(_ registry: inout MetricRegistry, ownID: UInt64) {
-        let own = String(ownID, radix: 16)
+    func register(_ registry: inout MetricRegistry, ownID: MemberID) {
+        let own = ownID.idText
         let all =
             Self.traffic + Self.transfers("send", "To", "sent") { $0.snapshotsSent }
             + Self.transfers("receive", "From", "fetched") { $0.snapshotsReceived }
@@ -191,7 +192,7 @@ final class PeerMetrics: Sendable {
             }
             family.dynamic = { [self] in
                 members.withLock { $0 }.map { id, counts in
-                    let other = (name: label, value: String(id, radix: 16))
+                    let other = (name: label, value: id.idText)
                     let pairs = label == "Remote" ? [("Local", own), other] : [other]
                     return (MetricLabels(pairs), source(counts))
                 }

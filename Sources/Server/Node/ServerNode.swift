@@ -360,7 +360,7 @@ final class ServerNode {
         let methods = Method.allCases.map { MetricMethod(path: $0.path, kind: $0.kind.metricKind) }
         return Metrics(
             identity: MetricIdentity(
-                memberID: identity.memberID, serverVersion: Product.etcdVersion,
+                memberID: identity.member, serverVersion: Product.etcdVersion,
                 clusterVersion: "3.6"), methods: methods,
             level: configuration.metricsLevel,
             makesBackups: !configuration.backup.directory.isEmpty,

@@ -6,7 +6,7 @@ internal import Raft
 internal import Transport
 
 struct MemberLinks {
-    let member: UInt64
+    let member: MemberID
     var urls: [String]
     let log: PeerLink
     let forward: PeerLink

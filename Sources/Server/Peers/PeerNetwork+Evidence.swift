@@ -27,7 +27,7 @@ extension PeerNetwork {
     ///
     /// A hello that arrived just before this member became leader did not count as evidence, and is not sent again.
     func examineAgain() {
-        for connection in accepted where directory.isProvisionalPeer(connection.member) {
+        for connection in accepted where directory.isProvisionalPeer(connection.peer) {
             guard let hello = connection.hello else { continue }
             examine(hello, showing: connection.certificate)
         }

@@ -140,14 +140,14 @@ final class PeerNetwork: @unchecked Sendable {
     func update(_ rows: [MemberRow]) {
         loop.preconditionInEventLoop()
         guard !isStopping else { return }
-        let members = rows.map(\.id)
-        metrics.update(members.filter { $0 != identity.memberID })
+        let members = rows.map(\.member)
+        metrics.update(members.filter { $0.rawValue != identity.memberID })
         for row in rows where row.id != identity.memberID { connect(to: row) }
         if timers.isEmpty, !links.isEmpty { timers = [probe(), reportArchive()] }
         for index in links.indices {
             links[index].isLeaving = !members.contains(links[index].member)
         }
-        let connected = links.map(\.member) + accepted.map(\.member)
+        let connected = links.map(\.member) + accepted.map(\.peer)
         let gone = connected.filter { !members.contains($0) }
         guard !gone.isEmpty else { return }
         // Delayed, because the message that notifies a member of its removal may be unsent or still in flight.
@@ -155,21 +155,21 @@ final class PeerNetwork: @unchecked Sendable {
     }
 
     /// Closes the connections to removed members, unless they have been added again.
-    private func disconnect(_ members: [UInt64]) {
+    private func disconnect(_ members: [MemberID]) {
         let present = links.filter { !$0.isLeaving }.map(\.member)
         let gone = members.filter { !present.contains($0) }
         for link in links where gone.contains(link.member) { link.stop() }
         links.removeAll { gone.contains($0.member) }
-        for connection in accepted where gone.contains(connection.member) { connection.close() }
+        for connection in accepted where gone.contains(connection.peer) { connection.close() }
     }
 
     private func connect(to row: MemberRow) {
-        let counts = metrics.counts(of: row.id)
-        if let index = links.firstIndex(where: { $0.member == row.id }) {
+        let counts = metrics.counts(of: row.member)
+        if let index = links.firstIndex(where: { $0.member == row.member }) {
             if links[index].isLeaving {
                 // The member was added again, and its old counters were dropped at its removal.
                 links[index].counts = counts
-                links[index].probe = PeerProbe(of: row.id, counts: counts, logger: logger)
+                links[index].probe = PeerProbe(of: row.member, counts: counts, logger: logger)
             }
             guard links[index].urls != row.peerURLs else { return }
             links[index].urls = row.peerURLs
@@ -178,9 +178,9 @@ final class PeerNetwork: @unchecked Sendable {
             return
         }
         let added = MemberLinks(
-            member: row.id, urls: row.peerURLs, log: link(to: row, .log),
+            member: row.member, urls: row.peerURLs, log: link(to: row, .log),
             forward: link(to: row, .forward), counts: counts,
-            probe: PeerProbe(of: row.id, counts: counts, logger: logger))
+            probe: PeerProbe(of: row.member, counts: counts, logger: logger))
         links.append(added)
         added.log.start()
         added.forward.start()
@@ -213,7 +213,7 @@ final class PeerNetwork: @unchecked Sendable {
         loop.preconditionInEventLoop()
         let reached = links.filter { $0.log.isConnected }.map(\.member)
         for connection in accepted
-        where connection.channel == .log && !reached.contains(connection.member) {
+        where connection.channel == .log && !reached.contains(connection.peer) {
             guard let hello = connection.hello, directory.hasUnknownURL(hello) else { continue }
             connection.close()
         }
@@ -227,7 +227,7 @@ final class PeerNetwork: @unchecked Sendable {
         guard !traffic.isEmpty else { return }
         defer { traffic.removeAll() }
         let frames = frames(of: traffic.messages)
-        let index = links.firstIndex { $0.member == traffic.member.rawValue }
+        let index = links.firstIndex { $0.member == traffic.member }
         let repeated = index.flatMap {
             links[$0].heartbeatRoute.usesSecondConnection(traffic.messages, frames)
         }
@@ -254,7 +254,7 @@ final class PeerNetwork: @unchecked Sendable {
 
     /// Resets the log and forward connections to and from a member; snapshot transfers continue.
     private func reset(_ member: MemberID) {
-        for link in links where link.member == member.rawValue {
+        for link in links where link.member == member {
             link.log.connection?.reset()
             link.forward.connection?.reset()
         }
@@ -264,7 +264,7 @@ final class PeerNetwork: @unchecked Sendable {
     /// Like `send`, but flushes immediately instead of at the end of the turn.
     func sendAtOnce(_ traffic: inout PeerTraffic) {
         send(&traffic)
-        let found = links.first { $0.member == traffic.member.rawValue }
+        let found = links.first { $0.member == traffic.member }
         found?.log.connection?.flush()
         found?.forward.connection?.flush()
         // Flush incoming connections too, to send their pings; without pings the peer would presume a failure.
@@ -285,14 +285,14 @@ final class PeerNetwork: @unchecked Sendable {
             return true
         }
         return snapshots.fetch(
-            from: row.id, urls: addresses(row), corruption: corruption, reaching: index.rawValue,
+            from: member, urls: addresses(row), corruption: corruption, reaching: index,
             over: self)
     }
 
     private func report(_ event: PeerEvent) {
         logger.log(level: event.level, "\(event)", metadata: event.metadata)
         if case .lost(let member, .log, _, _) = event {
-            metrics.counts(of: member).disconnects.increment()
+            metrics.counts(of: MemberID(member)).disconnects.increment()
         }
         guard case .dialFailed(_, _, .refusedByPeer(_, .removedMember, _), _) = event else {
             return
@@ -353,9 +353,9 @@ extension PeerNetwork: PeerHandler {
             reports.note(connection)
             noteReleases()
             // The peer is up again: skip the backoff, since an election may need the connection sooner.
-            links.first { $0.member == connection.member }?.dialNow()
+            links.first { $0.member == connection.peer }?.dialNow()
             // Replies to a provisional peer's messages need an outgoing connection, which may not exist yet.
-            if directory.isProvisionalPeer(connection.member) { connect() }
+            if directory.isProvisionalPeer(connection.peer) { connect() }
         case .snapshot, .bootstrap: break
         }
     }
@@ -389,7 +389,7 @@ extension PeerNetwork: PeerHandler {
         do throws(WireError) {
             try handle(connection, PeerFrame(rawValue: kind), payload)
         } catch {
-            metrics.counts(of: connection.member).receivedFailures.increment()
+            metrics.counts(of: connection.peer).receivedFailures.increment()
             logger.warning(
                 "closed a peer connection after a malformed message",
                 metadata: ["member": "\(connection.member.idText)", "error": "\(error)"])
@@ -402,18 +402,18 @@ extension PeerNetwork: PeerHandler {
     ) throws(WireError) {
         let bytes = Array(payload.readableBytesView)
         if connection.member != 0 {
-            metrics.counts(of: connection.member).receivedBytes.increment(by: UInt64(bytes.count))
+            metrics.counts(of: connection.peer).receivedBytes.increment(by: UInt64(bytes.count))
         }
         switch (connection.channel, kind) {
         case (.log, .echo):
             _ = connection.send(
                 kind: PeerFrame.echoResponse.rawValue, PeerProbe.response(to: bytes))
         case (.log, .echoResponse):
-            guard let index = links.firstIndex(where: { $0.member == connection.member }) else {
+            guard let index = links.firstIndex(where: { $0.member == connection.peer }) else {
                 break
             }
             guard let lead = links[index].probe.handleResponse(bytes) else { break }
-            clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.member)
+            clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.peer)
         case (.log, .reportRequest): try handleReport(.reportRequest, bytes, connection)
         case (.log, .report): try handleReport(.report, bytes, connection)
         case (.log, .raft), (.forward, .raft):
@@ -457,7 +457,7 @@ extension PeerNetwork: PeerHandler {
         let refusals = try ReplicaRequest.take(
             forwarded: bytes, from: connection.peer, inbox.add)
         guard !refusals.isEmpty else { return }
-        sendResponses(refusals, on: connection, metrics.counts(of: connection.member))
+        sendResponses(refusals, on: connection, metrics.counts(of: connection.peer))
     }
 }
 

@@ -6,6 +6,7 @@ internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Storage
 
 /// Evaluates the probe responses of one peer.
@@ -16,7 +17,7 @@ struct PeerProbe {
     private static let clockSkewNanosecondsMax: Int64 = 1_000_000_000
     private static let requestBytes = 16
 
-    private let member: UInt64
+    private let member: MemberID
     private let counts: PeerCounts
     private let clockSkewWarning: RateLimitedWarning
     /// The moving average of the round-trip time, in nanoseconds; nil before the first response.
@@ -25,7 +26,7 @@ struct PeerProbe {
     /// By how many nanoseconds the member's clock is ahead; 0 if it differs by less than a second.
     private(set) var clockLead: Int64 = 0
 
-    init(of member: UInt64, counts: PeerCounts, logger: Logger) {
+    init(of member: MemberID, counts: PeerCounts, logger: Logger) {
         self.member = member
         self.counts = counts
         clockSkewWarning = RateLimitedWarning(logger)

@@ -2,17 +2,17 @@
 // Belongs here: which snapshot each member was sent, and when. Never here: sending it (SnapshotSender.swift).
 // This runs on the sender, because the receiver restarts with each snapshot and forgets the previous one.
 
-internal import Etcd
 internal import Logging
 internal import Member
+internal import Raft
 internal import Storage
 internal import Synchronization
 
 /// Remembers the last complete snapshot sent to each member; thread-safe.
 final class RepeatedSnapshotDetector: Sendable {
     private struct Sent {
-        let member: UInt64
-        let index: UInt64
+        let member: MemberID
+        let index: LogIndex
         let time: Tick
     }
 
@@ -27,7 +27,7 @@ final class RepeatedSnapshotDetector: Sendable {
     }
 
     /// Records that the snapshot at a log index was sent completely.
-    func sent(_ index: UInt64, to member: UInt64, at now: Tick) {
+    func sent(_ index: LogIndex, to member: MemberID, at now: Tick) {
         last.withLock { last in
             last.removeAll { $0.member == member || now.since($0.time) > Self.windowMilliseconds }
             last.append(Sent(member: member, index: index, time: now))
@@ -35,11 +35,12 @@ final class RepeatedSnapshotDetector: Sendable {
     }
 
     /// Handles a snapshot request, and warns if the member received a complete snapshot recently.
-    func requested(_ baseline: SnapshotBaseline, by member: UInt64, at now: Tick) {
+    func requested(_ baseline: SnapshotBaseline, by member: MemberID, at now: Tick) {
         // A member is not slow just because it repairs corruption (`wanted`), or could not use the last snapshot.
         guard baseline.wanted.isEmpty else { return }
         let former: Sent? = last.withLock { last in
-            let index = last.firstIndex { $0.member == member && $0.index <= baseline.newestIndex }
+            let newest = LogIndex(baseline.newestIndex)
+            let index = last.firstIndex { $0.member == member && $0.index <= newest }
             // Remove the record, so that a retry after a broken connection does not warn again.
             return index.map { last.remove(at: $0) }
         }

@@ -8,6 +8,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import NIOCore
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -57,7 +58,8 @@ final class SnapshotExchange: @unchecked Sendable {
 
     /// Starts fetching a snapshot; returns false after `stop`, or if a fetch is running or has ended recently.
     func fetch(
-        from member: UInt64, urls: [PeerURL], corruption: Corruption?, reaching index: UInt64 = 0,
+        from member: MemberID, urls: [PeerURL], corruption: Corruption?,
+        reaching index: LogIndex = .zero,
         over network: PeerNetwork
     ) -> Bool {
         monitor.lock()
@@ -121,7 +123,7 @@ final class SnapshotExchange: @unchecked Sendable {
         guard !isStopping, senders.count < Self.sendersMax else { return connection.close() }
         let sender = SnapshotSender(
             request, on: connection, pages: pages, bytesPerSecond: bytesPerSecond,
-            counts: metrics.counts(of: connection.member), repeats: repeats, logger: logger)
+            counts: metrics.counts(of: connection.peer), repeats: repeats, logger: logger)
         senders.append(sender)
         sender.start()
     }

@@ -5,12 +5,12 @@
 
 internal import Calls
 internal import DequeModule
-internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
 internal import NIOCore
 internal import NIOPosix
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -20,7 +20,7 @@ internal import Transport
 /// so the thread stays until log replication has made them obsolete, and then deletes them.
 final class SnapshotReceiver: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
-    private let member: UInt64
+    private let member: MemberID
     private let pages: PageStore
     private let log: LogStore
     private let corruption: Corruption?
@@ -54,7 +54,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     ///   - notify: reports changes in the state of the database file to the replica.
     ///   - ended: called when the transfer ends; `isComplete` means that a snapshot is ready to be installed.
     init(
-        member: UInt64, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
+        member: MemberID, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
         directory: String, counts: TransferCounts, logger: Logger,
         notify: @escaping @Sendable (ReplicaNotification) -> Void,
         ended: @escaping @Sendable (_ isComplete: Bool, StorageError?) -> Void
@@ -73,7 +73,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Starts the thread, which first stops and joins `previous`, the owner of any staged pages.
     func start(
-        urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork,
+        urls: [PeerURL], reaching index: LogIndex, over network: PeerNetwork,
         after previous: SnapshotReceiver?
     ) {
         thread = SystemThread { [self] in
@@ -129,12 +129,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var memberText: String { member.idText }
 
     private func run(
-        urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork
+        urls: [PeerURL], reaching index: LogIndex, over network: PeerNetwork
     ) throws(StorageError) -> Outcome {
         guard corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
             corruption, of: pages, log, disk: disk, directory: directory, notify: notify)
-        fetch.indexMin = index
+        fetch.indexMin = index.rawValue
         defer { log(repairedBy: fetch) }
         try search(for: fetch)
         guard let connection = connect(urls, network) else { return .interrupted }
@@ -223,7 +223,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         for url in urls where !isTransferClosed {
             let promise = network.group.next().makePromise(of: PeerConnection.self)
             PeerDialer.connect(
-                to: url, member: member, channel: .snapshot, settings: network.settings
+                to: url, member: member.rawValue, channel: .snapshot, settings: network.settings
             ) { promise.completeWith($0.mapError { $0 as any Error }) }
             let found: PeerConnection
             do {

@@ -6,6 +6,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import NIOCore
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -117,7 +118,7 @@ final class SnapshotSender: @unchecked Sendable {
         guard reply.source?.state.header.format ?? .plain <= connection.format else { return false }
         log(reply)
         if case .state(let baseline) = request {
-            repeats.requested(baseline, by: connection.member, at: MonotonicClock.now)
+            repeats.requested(baseline, by: connection.peer, at: MonotonicClock.now)
         }
         due = MonotonicClock.nanoseconds
         while let chunk = try reply.next(bytesMax: Self.chunkBytes) {
@@ -130,7 +131,7 @@ final class SnapshotSender: @unchecked Sendable {
             }
         }
         if let sent = reply.source?.state.index {
-            repeats.sent(sent, to: connection.member, at: MonotonicClock.now)
+            repeats.sent(LogIndex(sent), to: connection.peer, at: MonotonicClock.now)
         }
         return true
     }

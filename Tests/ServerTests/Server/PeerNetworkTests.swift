@@ -33,7 +33,7 @@ import Transport
             identity: PeerIdentity(clusterID: 0xc1, memberID: id, name: "m\(id)", url: url),
             group: group, tls: nil, inbox: inbox,
             directory: PeerDirectory(
-                rows, ownID: id, isBootstrapping: false, status: inbox.status),
+                rows, ownID: MemberID(id), isBootstrapping: false, status: inbox.status),
             snapshots: snapshots, metrics: metrics, limits: limits, logger: logger, removed: {})
     }
 

@@ -18,7 +18,7 @@ struct ReportExchange {
     fileprivate struct Round {
         let number: UInt64
         let promise: EventLoopPromise<[MemberReport]>
-        var awaited: [UInt64]
+        var awaited: [MemberID]
         var reports: [MemberReport]
     }
 
@@ -28,8 +28,7 @@ struct ReportExchange {
     /// Nil once the network has stopped, and in tests of the network alone.
     var observer: MemberObserver?
     var leaderChanges: LeaderChangeLog
-    /// Keyed by member ID.
-    fileprivate var histories: [UInt64: LinkHistory] = [:]
+    fileprivate var histories: [MemberID: LinkHistory] = [:]
     fileprivate var round: Round?
     fileprivate var roundCount: UInt64 = 0
 
@@ -42,7 +41,7 @@ struct ReportExchange {
     mutating func note(_ connection: PeerConnection) {
         let host = connection.address.dropLast(
             connection.address.reversed().prefix { $0 != ":" }.count + 1)
-        histories[connection.member, default: LinkHistory()].connected(
+        histories[connection.peer, default: LinkHistory()].connected(
             from: host.filter { !"[]".contains($0) })
     }
 
@@ -51,18 +50,19 @@ struct ReportExchange {
         let now = MonotonicClock.now.milliseconds
         leaderChanges.disconnected(connection.peer, now: now)
         guard connection.isDialed else { return }
-        histories[connection.member, default: LinkHistory()].disconnected(now: now)
+        histories[connection.peer, default: LinkHistory()].disconnected(now: now)
     }
 
     /// Records that a process was refused while a member with the same ID is connected.
     mutating func refusedClone(_ hello: PeerHello) {
-        histories[hello.from]?.refusedClone(at: hello.url, now: MonotonicClock.now.milliseconds)
+        histories[hello.sender]?.refusedClone(at: hello.url, now: MonotonicClock.now.milliseconds)
     }
 
     fileprivate mutating func finishRound() {
         guard var finished = round.take() else { return }
         for (index, link) in (finished.reports.first?.links ?? []).enumerated() {
-            finished.reports[0].links[index].isUnresponsive = finished.awaited.contains(link.member)
+            let isAwaited = finished.awaited.contains(MemberID(link.member))
+            finished.reports[0].links[index].isUnresponsive = isAwaited
         }
         finished.promise.succeed(finished.reports)
     }
@@ -86,7 +86,7 @@ extension PeerNetwork {
         }
         reports.histories = reports.histories.filter { id, _ in links.contains { $0.member == id } }
         view.links = links.filter { !$0.isLeaving }.map { link in
-            var report = LinkReport(member: link.member, isConnected: link.log.isConnected)
+            var report = LinkReport(member: link.member.rawValue, isConnected: link.log.isConnected)
             report.failure = link.log.failure?.description ?? ""
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
             report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)
@@ -148,7 +148,7 @@ extension PeerNetwork {
             reports.observer?.note(progress, of: connection.peer)
         }
         guard reports.round?.number == received.round, received.id == connection.member,
-            let index = reports.round?.awaited.firstIndex(of: received.id)
+            let index = reports.round?.awaited.firstIndex(of: connection.peer)
         else { return }
         reports.round?.awaited.remove(at: index)
         reports.round?.reports.append(received)

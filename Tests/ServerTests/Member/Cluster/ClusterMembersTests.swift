@@ -69,7 +69,7 @@ import TestSupport
         let identity = Identity(clusterID: 0xc1, memberID: ClusterWorld.id(new))
         let rows = cluster[new].replica.publishedMembers.rows
         let directory = PeerDirectory(
-            rows, ownID: identity.memberID, isBootstrapping: false, status: cluster[new].status)
+            rows, ownID: identity.member, isBootstrapping: false, status: cluster[new].status)
         directory.set(rows, removed: [])
         #expect(directory.respond(to: BootstrapRequest(), by: identity)?.mayBeStale == true)
         #expect(cluster.awaitLeader() == new)

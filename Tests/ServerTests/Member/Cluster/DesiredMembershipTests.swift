@@ -1,6 +1,7 @@
 // DesiredMembershipTests.swift: which members vote and which leave under automatic membership.
 // Belongs here: the two rules on made-up tables. Never here: a leader that goes by them (test_members.py).
 
+import Raft
 import Testing
 
 @testable import Member
@@ -54,7 +55,8 @@ import Testing
 
     @Test("shape: who is down leaves first, a voter that runs once nobody is about to vote")
     func leaving() {
-        func next(_ shape: DesiredMembership, down: [UInt64] = [], heard: [UInt64] = []) -> String?
+        func next(_ shape: DesiredMembership, down: [MemberID] = [], heard: [MemberID] = [])
+            -> String?
         {
             shape.nextToRemove(down: down, responsive: heard)?.name
         }

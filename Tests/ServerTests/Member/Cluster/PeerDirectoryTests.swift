@@ -351,7 +351,7 @@ import Testing
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func isMet(_ id: UInt64) -> Bool {
             directory.admits(Self.hello(id, last: 7, port: 9000)) == .accept
-                && directory.isProvisionalPeer(id)
+                && directory.isProvisionalPeer(MemberID(id))
         }
         // Of three, two could lose by an old copy what the third and the real one had committed.
         directory.set([1, 2, 3].map(Self.row), removed: [])

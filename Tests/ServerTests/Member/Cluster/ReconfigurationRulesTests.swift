@@ -3,6 +3,7 @@
 // (ExecutorClusterTests).
 // Source: Rules.md K3-K6, the rule of 3.5.30 for connections.
 
+import Raft
 import Storage
 import Testing
 
@@ -18,7 +19,7 @@ import Testing
                 isLearner: false)
         }
         let peers = (1...UInt64(voters)).dropFirst().map {
-            ClusterView.Peer(id: $0, contact: $0 <= connected ? .steady : .none, match: 0)
+            ClusterView.Peer(id: MemberID($0), contact: $0 <= connected ? .steady : .none, match: 0)
         }
         return ReconfigurationRules(
             members: members, view: ClusterView(peers: Array(peers), lastIndex: 0), ownID: 1)

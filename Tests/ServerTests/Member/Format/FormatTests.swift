@@ -48,7 +48,7 @@ import Testing
         }
         func support(own: StoreFormat, _ others: [StoreFormat?]) -> FormatSupport {
             let peers = zip(members.dropFirst(), others).map {
-                ClusterView.Peer(id: $0.id, contact: .steady, match: 0, format: $1)
+                ClusterView.Peer(id: $0.member, contact: .steady, match: 0, format: $1)
             }
             return FormatSupport(
                 for: .newest, members: members, view: ClusterView(peers: peers), own: (1, own))

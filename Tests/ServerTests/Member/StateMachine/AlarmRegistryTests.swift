@@ -3,6 +3,7 @@
 // (ReplicaBackgroundTests.swift).
 // Source: Rules.md M2-M4.
 
+import Raft
 import Storage
 import Testing
 
@@ -10,8 +11,8 @@ import Testing
 @testable import Member
 
 @Suite struct AlarmRegistryTests {
-    private static let own: UInt64 = 7
-    private static let ownRow = AlarmRow(member: own, kind: 1)
+    private static let own: MemberID = 7
+    private static let ownRow = AlarmRow(member: own.rawValue, kind: 1)
 
     private static func store() throws -> Connection {
         let connection = try Connection(path: ":memory:")

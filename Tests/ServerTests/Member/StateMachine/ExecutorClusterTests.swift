@@ -3,6 +3,7 @@
 // (ReconfigurationRulesTests), URLs (RouterClusterTests), commits (Replica's tests).
 // Source: Rules.md K1-K7, K9, G2, G4, G17, G18.
 
+import Raft
 import Storage
 import Testing
 
@@ -22,7 +23,7 @@ final class ClusterRig {
         rig = try ExecutorRig(settings: settings, members: rows)
         view.lastIndex = 1000
         view.peers = rows.dropFirst().map {
-            ClusterView.Peer(id: $0.id, contact: .steady, match: 1000)
+            ClusterView.Peer(id: $0.member, contact: .steady, match: 1000)
         }
         rig.executor.clusterView = { [unowned self] in view }
     }
@@ -70,7 +71,7 @@ final class ClusterRig {
     }
 
     func lose(_ id: UInt64, _ contact: ClusterView.Contact = .none) {
-        for place in view.peers.indices where view.peers[place].id == id {
+        for place in view.peers.indices where view.peers[place].id == MemberID(id) {
             view.peers[place].contact = contact
         }
     }
@@ -310,7 +311,7 @@ final class ClusterRig {
         #expect(try cluster.members.first { $0.id == response.added.id }?.role == .joining)
         // And it is promoted like any other learner, but not before it has published that it started
         cluster.view.peers.append(
-            ClusterView.Peer(id: response.added.id, contact: .steady, match: 1000))
+            ClusterView.Peer(id: MemberID(response.added.id), contact: .steady, match: 1000))
         #expect(try cluster.refusal(Self.promote(response.added.id)) == .learnerNotReady)
         _ = try cluster.change(
             .publishMember(
