@@ -2,7 +2,7 @@
 // Belongs here: the decision. Never here: files (ClusterSearch.swift), authenticating the request (JoinGate.swift).
 //
 // A member never bootstraps on its own, because it cannot tell its first start from a lost disk. It waits for a request
-// that names the initial members, accepts at most one, and persists it before acknowledging. The initial members start
+// that names the initial members, accepts at most one, and persists it before acknowledging. The initial members vote
 // only once all of them have accepted the request (`InitialMemberCheck`). Two requests that share a member therefore
 // cannot both create a cluster.
 
@@ -14,7 +14,7 @@ package struct BootstrapParticipant: Sendable {
     package let peerURLs: [String]
     /// A random number that identifies this process.
     package let processNonce: UInt64
-    /// Whether other members have reported that this member has lost its data.
+    /// Whether this member may only join: it was removed, or a peer reported that it has lost its data.
     package let hasLostData: Bool
     /// The accepted bootstrap request, if any.
     package private(set) var proposal: BootstrapProposal?
@@ -59,7 +59,7 @@ package struct BootstrapParticipant: Sendable {
         return nil
     }
 
-    /// Refuses if a peer runs or bootstraps another cluster, which this member may have been in before a disk loss.
+    /// Refuses if a peer belongs to another cluster: this member may have been in that cluster before a disk loss.
     private func refusalFromPeerResponses(of proposal: BootstrapProposal) -> String? {
         guard let peerResponses else {
             return "\(name) has just started and is still looking for the other members"

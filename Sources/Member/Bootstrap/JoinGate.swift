@@ -18,18 +18,18 @@ package struct JoinGate: Sendable {
         case secret([UInt8])
     }
 
-    private let key: Method
+    private let method: Method
     /// A random key of this process that signs its challenges.
     private let challengeKey: [UInt8]
 
     private static let challengeLifetimeMilliseconds: UInt64 = 30_000
 
-    package init(_ key: Method, challengeKey: [UInt8]) {
-        (self.key, self.challengeKey) = (key, challengeKey)
+    package init(_ method: Method, challengeKey: [UInt8]) {
+        (self.method, self.challengeKey) = (method, challengeKey)
     }
 
     package var needsSecret: Bool {
-        if case .secret = key { true } else { false }
+        if case .secret = method { true } else { false }
     }
 
     /// Returns a new challenge: its expiry time, signed with `challengeKey`.
@@ -40,7 +40,7 @@ package struct JoinGate: Sendable {
 
     /// Returns the reason for refusing a request; nil if the request is authenticated.
     package func refusal(_ request: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String? {
-        switch key {
+        switch method {
         case .closed:
             return
                 "this cluster does not use automatic membership: start its members with --martlet-members"
@@ -66,7 +66,7 @@ package struct JoinGate: Sendable {
         var request = AuthenticatedRequest.with {
             ($0.content, $0.challenge) = (Bytes(content), challenge)
         }
-        if case .secret(let secret) = key {
+        if case .secret(let secret) = method {
             request.proof = Bytes(Self.proof(of: request, kind, secret))
         }
         return request

@@ -7,8 +7,8 @@
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
-// The term and round are the sender's at the time of sending, or 0. A read round numbers the heartbeats that confirm a
-// leader for linearizable reads. The leader treats a request's term and round like a heartbeat response.
+// A round numbers the heartbeats that confirm a leader for linearizable reads. Each frame carries its sender's term and
+// round, or 0 if there is nothing to report. The leader treats those of a request like a heartbeat response.
 
 internal import Calls
 package import Etcd
@@ -293,7 +293,7 @@ extension ForwardedRequestFields {
 package struct ForwardedResponseFields: WireMessage, Hashable {
     var sequence: UInt64 = 0
     var index: UInt64 = 0
-    /// 0 for a response message, 1 if the receiver was not the leader (`notTaken`), else 1 plus the error's gRPC code.
+    /// 0 for a response message, 1 if the request may be resent (`notTaken`), else 1 plus the error's gRPC code.
     var outcome: UInt64 = 0
     var message = Bytes()
     var text = ""

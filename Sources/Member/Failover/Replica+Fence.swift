@@ -12,7 +12,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Queues a fence if a heartbeat shows that the term in which requests were lost is still current.
+    /// Called with each heartbeat's term; queues a fence if that term is current and requests sent in it were lost.
     func fenceIfNeeded(in term: Term) {
         let end = now.advanced(milliseconds: formerLeaderMilliseconds)
         guard term == node.term, forwards.beginFence(in: term, now: now, until: end) else { return }
@@ -23,8 +23,8 @@ extension Replica {
 
     /// Resends the requests that a fence has proved to have had no effect.
     func resendFenced() {
-        // A member that corruption has stalled may have published entries without reading their receipts, which list
-        // the requests in them. It could then resend a request that was executed.
+        // If corruption stopped this member while it applied entries, it may have published some without reading their
+        // receipts. An executed request would then look lost, and be resent.
         guard !repair.isStalled else { return }
         forwards.takeFenced(applied: status.applied).forEach(requeue)
     }

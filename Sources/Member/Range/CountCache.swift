@@ -17,7 +17,7 @@ package struct KnownCount: Equatable {
 /// The counts that paginating clients will need for their next pages; confined to an event loop.
 package struct CountCache {
     private static let entriesMax = 64
-    /// The maximum key bytes per entry, as no budget covers this memory; a page with longer keys is not cached.
+    /// A page with longer keys is not cached, because no memory budget covers this cache.
     private static let keyBytesMax = 4 << 10
 
     private struct Entry {
@@ -51,7 +51,7 @@ package struct CountCache {
 
     /// A range's count at a revision, derived from the nearest cached page that ends before it; nil if there is none.
     package func count(revision: Int64, bounds: KeyBounds) -> KnownCount? {
-        // A range that ends at or before its start is empty, and its gap would extend beyond the cached range.
+        // Skip an empty range: its gap would run up to `start`, and so include keys that the cached count excludes.
         if case .before(let end) = bounds.end, !(bounds.start < end) { return nil }
         var nearest: RangeContinuation?
         for entry in entries where entry.revision == revision && entry.end == bounds.end {

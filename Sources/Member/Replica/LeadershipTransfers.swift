@@ -13,7 +13,7 @@ struct LeadershipTransfers {
     typealias Caller = (origin: RequestOrigin, target: MemberID)
 
     private var current: (began: Tick, callers: [Caller])?
-    /// The targets of transfers that this member initiated, most recent last.
+    /// The targets that `transferLeadershipToBest` chose, most recent last.
     private var previousTargets: [MemberID] = []
     /// When the leader next checks whether it should transfer leadership.
     private var nextCheck = Tick(milliseconds: 0)
@@ -48,10 +48,10 @@ struct LeadershipTransfers {
 
     /// A tie-breaker among equally suitable targets; the lowest rank is preferred.
     ///
-    /// Previous targets rank last: leadership has since returned to this member, so they may be no healthier than it.
+    /// Previous targets rank last: they gave leadership back, so they may have the same problem as this member.
     func rank(of member: MemberID) -> Int { previousTargets.firstIndex(of: member) ?? -1 }
 
-    /// Records the target of a transfer that this member initiated.
+    /// Records the target that `transferLeadershipToBest` chose.
     mutating func note(successor: MemberID) {
         previousTargets.removeAll { $0 == successor }
         previousTargets.append(successor)

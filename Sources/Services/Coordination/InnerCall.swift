@@ -1,6 +1,6 @@
 // InnerCall.swift: calls that the server makes to its own services on behalf of a client.
 // Belongs here: collecting one response, or the messages of one watch. Never here: what the calls are used for.
-// Source: etcd's Lock and Election are clients of its KV, Lease and Watch services (X1-X8), so the same checks apply.
+// Source: Rules.md X1-X8. etcd's Lock and Election call its KV, Lease and Watch services, so the same checks apply.
 
 internal import Calls
 internal import Etcd
