@@ -7,7 +7,7 @@ struct SharedPages: ~Copyable {
     var file: FileClaim
     var dirty = DirtyPages()
     var residual = ResidualPages()
-    /// Replaced published states that a reader may still be copying.
+    /// States that are no longer the published one, but that a reader may still be copying.
     var retiredStates = RetiredStates()
     var failures = StoreFailures()
     /// The oldest log index at which a reader can still read; page versions that only earlier states need are released.
@@ -47,7 +47,7 @@ struct SharedPages: ~Copyable {
         retiredStates.free(before: oldest)
     }
 
-    /// Returns a buffer for caching a page of the file; nil if slow readers keep too many evicted buffers from reuse.
+    /// Returns a buffer for caching a page of the file; nil if slow readers may still be using too many evicted ones.
     mutating func takeCacheBuffer(
         of page: UInt32, _ table: borrowing PageTable, _ readers: borrowing ReaderSlots
     ) -> Frame? {

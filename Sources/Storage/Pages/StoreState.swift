@@ -27,7 +27,7 @@ public struct StateHeader: Equatable, Sendable {
 
     private static let formatShift: Int64 = 56
 
-    /// The third 64-bit word of the stored header: `spare` in the low 56 bits, the format version minus one above it.
+    /// The stored header's third word: `spare` in the low 56 bits, and the format version minus one in the top 8.
     var packedWord: Int64 {
         spare & (1 << Self.formatShift - 1) | Int64(format.version - 1) << Self.formatShift
     }

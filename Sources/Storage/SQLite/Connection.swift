@@ -57,7 +57,7 @@ public final class Connection {
 
     /// Whether the writer has exceeded its time budget and should stop early; stays set until the owner resets it.
     ///
-    /// Limits on the number of rows and pages are not enough, as very long keys can make a lookup 1,000 times slower.
+    /// Row and page limits are not enough, because very long keys can make a lookup 1,000 times slower.
     public var isOverdue: Bool {
         get { slot?.pointee.isOverdue ?? false }
         set { slot?.pointee.isOverdue = newValue }

@@ -22,7 +22,7 @@ public final class PageRepair {
     private var current: [PageImage] = []
     private var outdated: [OutdatedCopy] = []
     private var buffer = EntryBuffer()
-    /// A dummy page that receives the diffs of all other pages, because applying a diff is the way to read past it.
+    /// Receives the diffs of pages that are not being repaired, because a diff can be skipped only by applying it.
     private var scratch = [UInt8](repeating: 0, count: PageLimits.pageBytes)
 
     /// Prepares to receive the response to `request`, which was made for `store`.
@@ -56,8 +56,8 @@ public final class PageRepair {
 
     /// The range of log entries that `replay` needs to update outdated copies; nil if there are none to replay.
     ///
-    /// - Parameter first: the first index in the local log. The range never starts before it. A copy that is older than
-    ///   that can still be repaired if the entries that are no longer in the log did not change its page.
+    /// - Parameter first: the first index in the local log; the range never starts before it. A copy from before
+    ///   `first` can still be repaired, provided that none of the entries missing from the log changed its page.
     public func missingEntries(logBeginsAt first: UInt64) -> ClosedRange<UInt64>? {
         guard let last = outdated.map(\.targetIndex).max(), first <= last else { return nil }
         return max(first, outdated.reduce(last) { min($0, $1.image.index + 1) })...last

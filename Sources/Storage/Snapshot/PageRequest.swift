@@ -94,8 +94,8 @@ public struct PageCopies {
         do throws(StorageError) {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
-            // Omit a page that cannot be read here. If the file's bytes failed their checksum, the store has already
-            // recorded that for its own repair.
+            // Omit a page that this member cannot read. If the page failed its checksum, the store has already recorded
+            // the failure, so that this member repairs its own copy.
             if error.isTransient { throw error }
             return nil
         }
@@ -105,8 +105,8 @@ public struct PageCopies {
 extension PageStore {
     /// Builds the request for repairing corrupt pages of the file from another member; any thread.
     ///
-    /// Omits pages that an interrupted checkpoint may have torn. Also omits pages that have versions in memory: the
-    /// corruption may be in one of those, so rewriting the file would not help, and only a restart discards them.
+    /// Omits pages that an interrupted checkpoint may have torn. Also omits pages that have versions in memory: such a
+    /// version may be the corrupt copy, which rewriting the file would not fix and only a restart discards.
     /// - Parameter corruptPages: pages that were found corrupt, in any order.
     public func request(for corruptPages: [UInt32]) -> PageRequest {
         withLock { shared in

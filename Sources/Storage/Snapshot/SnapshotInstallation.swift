@@ -78,11 +78,9 @@ extension SnapshotStaging {
 }
 
 extension PageStore {
-    /// Whether a complete snapshot at or after `index` is staged for the next startup; false if that cannot be
-    /// determined.
+    /// Whether a complete snapshot at or after `index` is staged for the next startup; false if unknown.
     ///
-    /// Such a snapshot overwrites every page that a checkpoint up to `index` writes, so that checkpoint can be
-    /// abandoned.
+    /// A checkpoint up to `index` can then be abandoned, because the snapshot overwrites every page that it writes.
     public func hasSnapshotReady(through index: UInt64) -> Bool {
         do throws(StorageError) {
             let found = try SnapshotManifest.load(
@@ -131,9 +129,9 @@ private struct SnapshotInstall {
 
     /// The reason why the snapshot must not be installed, or nil if it can be.
     ///
-    /// A checkpoint may have written to the database file since the transfer began. If its index is at most the
-    /// snapshot's, the snapshot overwrites all that it wrote. If its index is higher, some of its changes would remain
-    /// in the installed database, so the snapshot is rejected, even if that checkpoint never finished.
+    /// A checkpoint may have written to the database file since the transfer began. If the checkpoint's index is at
+    /// most the snapshot's, the snapshot overwrites all of those writes. Otherwise some of them would remain in the
+    /// installed database, so the snapshot is rejected, even if the checkpoint never finished.
     func rejectionReason(_ log: RecoveredLog) throws(StorageError) -> String? {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return nil }

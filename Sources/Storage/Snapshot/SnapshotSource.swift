@@ -5,7 +5,7 @@
 
 /// Reads one committed state for one receiver; confined to one thread at a time.
 ///
-/// The state is pinned while this object lives: the store keeps its pages in memory if they change (see `isTooOld`).
+/// The state is pinned while this object lives: pages that change keep their old versions in memory (see `isTooOld`).
 public final class SnapshotSource {
     private let store: PageStore
     private let slot: UnsafeMutablePointer<ReaderSlot>
@@ -49,7 +49,7 @@ public final class SnapshotSource {
         {
             let page = nextPage
             nextPage += 1
-            // Page buffers cannot be freed while this reader stays in one epoch, so renew it during a long scan.
+            // Page buffers cannot be freed while this reader stays in one epoch (`ReaderSlots`), so enter the newest.
             if page % Self.pagesPerEpoch == 0 { store.readers.enter(slot) }
             let index = store.lastChange(of: page, at: state.index)
             guard selection.needs(page, changedAt: index) else { continue }
@@ -115,13 +115,13 @@ extension PageStore {
         while true {
             if let version = slot.pointee.version(at: index) { return version.index }
             let base = slot.pointee.base.index
-            // A checkpoint may have overwritten the page between the two reads above. It adds the old contents to the
-            // page's in-memory versions before it updates `base.index`, so looking at them again detects that race.
+            // A checkpoint may have overwritten the page between the two reads above. It keeps the old contents as an
+            // in-memory version before it updates `base.index`, so a second version lookup detects that race.
             if slot.pointee.version(at: index) == nil { return base }
         }
     }
 
-    /// Copies a page as of `index` and returns its hash, checking even pages from memory so as not to send corruption.
+    /// Copies a page as of `index` and returns its hash; verifies even pages from memory, so no corrupt page is sent.
     ///
     /// Has the same preconditions as `lastChange`; `output` must hold a page and be 8-byte aligned.
     func copyChecked(

@@ -131,9 +131,9 @@ public final class SnapshotStaging {
 
     /// Begins an attempt; the chunks that follow must hold pages of the sender's `state`, in ascending order.
     ///
-    /// - Throws: `busy` if this member already has pages newer than `state`, so that another sender is needed. `disk`
-    ///   after an earlier permanent disk error. Also `disk` if there is no space for the snapshot and the database's
-    ///   growth, in which case all staged pages are dropped.
+    /// - Throws: `busy` if this member already has pages newer than `state`; use another sender then. `disk` after an
+    ///   earlier permanent disk error. Also `disk` if there is no space for the snapshot and the database's growth, in
+    ///   which case all staged pages are dropped.
     public func begin(_ state: StoreState) throws(StorageError) {
         endAttempt()
         if let failure { throw failure }
@@ -260,7 +260,7 @@ public final class SnapshotStaging {
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {
-            // A full disk is not permanent here, unlike in the sync above: the old or the new manifest is intact.
+            // Unlike in the sync above, a full disk can be retried here: either the old or the new manifest is intact.
             throw recordIfPermanent(error)
         }
         unsavedBytes = 0
@@ -329,7 +329,7 @@ public final class SnapshotStaging {
 extension SnapshotManifest {
     /// Whether the transfer can be resumed when the database file is at state `local`.
     ///
-    /// The file must be at `base` or past it, since its pages are reused, and must still be older than the snapshot.
+    /// The file must be at or past `base`, because its pages are reused, and must still be older than the snapshot.
     fileprivate func isResumable(for local: StoreState) -> Bool {
         guard base.index <= local.index, base.index < local.index || base == local || base == .empty
         else { return false }

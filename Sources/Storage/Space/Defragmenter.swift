@@ -39,7 +39,7 @@ public final class Defragmenter {
         let columnCount: Int32
         /// Selects the key and estimated stored size of each row, starting at a given key.
         ///
-        /// For long keys it estimates the integer columns without reading them, as they may be on an overflow page.
+        /// In a row with a long key, the integer columns may be on an overflow page, so their size is guessed.
         let sizes: Statement
         let select: Statement
         let delete: Statement
@@ -75,7 +75,7 @@ public final class Defragmenter {
         }
     }
 
-    /// Rows move only if that frees at least 1/8 of their pages, as each freed byte costs 2 to 6 bytes of Raft log.
+    /// Rows move only if that frees at least 1/8 of their pages, because a freed byte costs 2 to 6 bytes of Raft log.
     public static let minGainDivisor = 8
     private static let pagesPerRun = 16
     /// The bytes of a page that are available for rows.
@@ -85,7 +85,7 @@ public final class Defragmenter {
     private static let overflowPageBytes = PageLimits.pageBytes - 4
     /// The possible error of a row size estimate, in bytes.
     private static let sizeTolerance = 32
-    /// Ratios that express work in key changes (such as puts): reading 4 rows costs one, and writing a page costs 16.
+    /// Work is measured in key changes (such as puts): reading 4 rows counts as one, and writing a page as 16.
     private static let rowsPerChange = 4
     private static let changesPerPage = 16
 
@@ -185,8 +185,8 @@ public final class Defragmenter {
                     break
                 }
                 run.visitCount += visits
-                // A visit means that the scan reached another page. Count only one, as the first seek also visits
-                // interior pages. Count none if the visits may have been to a long row's overflow pages.
+                // A visit means that the scan reached another page. Count one page at most, because the first seek also
+                // visits interior pages. Count none if the visits may have been to a long row's overflow pages.
                 if fitsOnPage || !table.readsLongRows { run.pageCount += 1 }
             }
             run.add(rowBytes: Self.bytesOnPage(rowBytes, inlineRowMax: table.inlineRowBytesMax))

@@ -1,8 +1,8 @@
 // Freelist.swift: SQLite's list of free pages, and the order in which a vacuum needs them.
 // Belongs here: trunk pages, and choosing the pages. Never here: reading and writing pages (PageStore+Freelist.swift).
-// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head:
-// for that page if it is free, and otherwise for a free page to move its contents to. With the right pages at the head,
-// each search ends immediately.
+// Source: sqlite.org/fileformat2.html, 1.5. To drop the last page of the file, SQLite searches the list from its head.
+// If the last page is free, it looks for that page; otherwise it looks for a free page to move the contents to. With
+// the right pages at the head, each search ends immediately.
 
 struct Freelist {
     /// A freelist trunk page, which lists other free pages (its leaves).

@@ -60,7 +60,7 @@ final class BaseTable {
         try unmarkStale(base)
     }
 
-    /// Lists a base as stale: compaction is removing the version that it came from, but later versions still need it.
+    /// Lists a base as stale: compaction is removing the version that created it, but later versions need the base.
     func markStale(_ base: Int64) throws(StorageError) {
         insertStale.bind(1, base)
         try insertStale.run()

@@ -15,7 +15,7 @@ struct ValueReference: Equatable {
     var size: Int
     /// The CRC-32C of the plain value.
     var checksum: UInt32
-    /// The number of versions of the key that were written after the base, including this one; stops at the maximum.
+    /// The number of versions of the key that were written after the base, including this one; saturates at `.max`.
     var deltaCount: UInt16
 
     func write(to output: UnsafeMutableRawPointer) {

@@ -17,7 +17,7 @@ public enum LogLimits {
     public static let segmentBytesMin = 8 << 10
     /// The ratio of the segment size to the maximum payload of a record.
     ///
-    /// Each segment starts with a copy of the checkpoint intent (the list of pages that the last checkpoint writes).
+    /// Each segment starts with a copy of the newest checkpoint intent (the list of pages that a checkpoint writes).
     /// That copy and one entry must fit even if both have the maximum size, along with headers and padding.
     public static let payloadsPerSegment = 4
     /// The maximum size of the write queue, above which appends are refused: 0.1 s of writing at 160 MB/s.

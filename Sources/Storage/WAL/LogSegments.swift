@@ -36,7 +36,7 @@ struct LogSegments {
     private(set) var retired: [LogSegment]
     private(set) var inUse: [LogSegment]
     private(set) var spares: [LogSegment]
-    /// Whether the last preallocation found the disk full; `writeFoundDiskFull` is the same for the last frame.
+    /// Whether the last preallocation, and respectively the last write to a segment, found the disk full.
     private var preallocationFoundDiskFull = false
     private(set) var writeFoundDiskFull = false
     /// Whether a spare was deleted to free space for writes to the active segment, and none was added since.
@@ -69,8 +69,8 @@ struct LogSegments {
 
     /// Drops the newest spare and returns its sequence number, for the caller to delete the file.
     ///
-    /// Dropping closes the file; deleting an open file would free no space. Returns nil unless the last write found the
-    /// disk full and there are more than `count` spares.
+    /// Dropping the spare closes its file, which is needed because deleting an open file frees no space. Returns nil
+    /// unless the last write found the disk full and there are more than `count` spares.
     mutating func releaseLastSpare(keeping count: Int) -> UInt64? {
         guard writeFoundDiskFull, spares.count > count else { return nil }
         (hasReleasedSpare, preallocationFoundDiskFull) = (true, true)

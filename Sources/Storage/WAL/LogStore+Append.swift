@@ -78,8 +78,8 @@ extension LogStore {
     /// into the rest of the active segment, or into a preallocated spare. Each append is counted with its own frame
     /// header and padding, the worst case, so the queue fits however the writer groups it.
     ///
-    /// Unlike `space`, this check counts preallocated space even after a write into it has failed, so that work that
-    /// the caller began before it learned of the failure can still be queued.
+    /// Unlike `space`, this check counts preallocated space even after a write into that space has failed. The caller
+    /// can thus still queue work that it began before it learned of the failure.
     ///
     /// - Parameter reserve: bytes that must remain free afterward on a full disk; nil for essential records, which are
     ///   never refused for lack of space.

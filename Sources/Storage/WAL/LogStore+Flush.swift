@@ -35,8 +35,8 @@ extension LogStore {
 
     /// Prepares for a clean shutdown: flushes the queue, then writes one more frame that repeats the hard state.
     ///
-    /// Recovery discards an invalid last frame as a torn write, but reports an invalid earlier frame as corruption. The
-    /// extra frame thus keeps entries that become corrupt while the member is stopped from being silently dropped.
+    /// Recovery discards an invalid last frame as a torn write, but reports an invalid earlier frame as corruption.
+    /// With the extra frame, no entry is in the last frame, so corruption after shutdown cannot silently drop one.
     ///
     /// - Throws: as `flush`.
     public func seal() throws(StorageError) {
@@ -82,7 +82,7 @@ extension LogStore {
 
     /// The number of zeros that pad a frame to the end of its last file system block.
     ///
-    /// Writing part of a block would force a read-modify-write. The zeros overwrite nothing, as this is the last frame.
+    /// Writing part of a block would force a read-modify-write. The zeros are harmless, because no frame follows yet.
     private static func paddingBytes(after end: Int, size: Int) -> Int {
         let block = LogLimits.blockBytes
         return min((end + block - 1) / block * block, size) - end

@@ -28,7 +28,7 @@ extension LogStore {
         withLock { table.drop(through: min(index, table.last)) }
     }
 
-    /// The highest index that can be released while keeping the `keepingBytes` before `index`, for lagging members.
+    /// The highest index that can be released while `keepingBytes` of log up to `index` remain for lagging members.
     ///
     /// Only whole segments are released, so with 64 MiB segments a limit of 256 MiB keeps 256 to 320 MiB.
     /// - Parameters:
@@ -144,9 +144,9 @@ extension LogStore {
 
     /// Creates a spare by zero-filling a temporary file and renaming it; `housekeeping` is held.
     ///
-    /// Compared with only reserving the space, writing the zeros makes later syncs a third cheaper, and keeps those
-    /// syncs from running out of space. Where syncs cost nothing, as on an in-memory file system, the space is only
-    /// reserved; `allocate` declines on all other disks.
+    /// Writing zeros, instead of only reserving the space, makes later syncs a third cheaper and keeps them from
+    /// running out of space. The exception is a disk where syncs cost nothing, such as an in-memory file system: only
+    /// there does `allocate` reserve the space, and no zeros are written.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"

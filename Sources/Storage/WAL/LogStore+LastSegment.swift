@@ -1,8 +1,8 @@
 // LogStore+LastSegment.swift: an empty marker file whose name records the newest segment in use.
 // Belongs here: writing that name, and checking it. Never here: segments themselves (LogStore+Housekeeping.swift).
 // Nothing in a segment file says that another one follows. Without the marker, a log that lost its newest segments, say
-// in an interrupted copy, would just look shorter. The marker's name sorts before all segments, so even an interrupted
-// copy has it, if made in name order. It may lag: it is renamed only after the new segment's first write is durable.
+// in an interrupted copy, would just look shorter. The marker sorts before all segments, so a copy made in name order
+// gets it first. The marker may lag, because it is renamed only after the new segment's first write is durable.
 
 extension LogStore {
     private static let lastSegmentPrefix = "0-last-segment-"

@@ -20,7 +20,7 @@ extension LogStore {
             let index = first + UInt64(position)
             let file = files[Int(location.sequence - locations[0].sequence)]
             guard let entry = try window.entry(index, location, file) else {
-                // This is not corruption if the entry was released since the lookup, as its file may have been reused.
+                // Not corruption if the entry was released since the lookup, because its file may have been reused.
                 guard isReadable(index) else { return entries.isEmpty ? nil : entries }
                 throw .corrupt(
                     file: path(location.sequence), offset: UInt64(location.offset),

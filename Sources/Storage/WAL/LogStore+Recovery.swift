@@ -22,8 +22,8 @@ extension LogStore {
     ///
     /// The caller must hold the data directory's lock. On return, everything that was recovered is durable.
     ///
-    /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment that holds no
-    ///   entries after that index is discarded, along with all earlier segments. The newest segment in use never is.
+    /// - Parameter checkpointed: the last index that the database already contains. A corrupt segment with no entries
+    ///   after that index is discarded, along with all earlier segments, unless it is the newest segment in use.
     /// - Throws: `.corrupt` for any other corruption that a crash cannot explain; a corrupt segment is left unchanged.
     public static func open(
         disk: any Disk, directory: String, options: LogOptions, checkpointed: UInt64 = 0
@@ -127,7 +127,7 @@ extension LogStore {
         }
     }
 
-    /// Rejects a truncated segment; no crash causes that, as a file is renamed to a segment only at its full size.
+    /// Rejects a truncated segment; no crash causes one, because a file gets a segment's name only at its full size.
     private static func checkSize(_ scan: SegmentScan, _ options: LogOptions) throws(StorageError) {
         let recorded = scan.header?.fileBytes ?? 0
         let expected = recorded > 0 ? recorded : UInt64(options.segmentBytes)
@@ -205,12 +205,12 @@ extension LogStore {
         segment.end += frameBytes(head.count - LogFrameHeader.bytes)
     }
 
-    /// Makes the log's tail on disk match what recovery read, which may have come from the page cache.
+    /// Makes the log's tail on disk match what recovery read, which may have come from the kernel's page cache.
     ///
     /// - The last frame is rewritten: after a failed sync, the kernel may treat unwritten pages as clean.
     /// - A torn frame's first sector is zeroed, so that the tear is reported only once.
-    /// - Unreadable blocks after the tail are zeroed, which makes most disks remap them. Otherwise reading earlier
-    ///   entries would fail when it reads ahead.
+    /// - Unreadable blocks after the tail are zeroed, which makes most disks remap them. Otherwise a read of earlier
+    ///   entries would hit these blocks when it reads ahead.
     private static func repairTail(
         _ scan: SegmentScan, stop: Int, lastFrame: Int?, _ found: inout RecoveredState
     ) throws(StorageError) {

@@ -121,8 +121,8 @@ struct SegmentScan {
 
     /// Verifies that no frame follows the invalid one at `stop`, which can therefore be treated as a torn write.
     ///
-    /// Unreadable blocks are assumed to hold no frame, with one exception. Frames are contiguous, so the offset at
-    /// which the next frame would start must be readable.
+    /// Unreadable blocks are assumed to hold no frame, except at the offset where the next frame would start. Frames
+    /// are contiguous, so a later frame would be exactly there, and that offset must be readable.
     mutating func checkNothingFollows(_ stop: Int) throws(StorageError) {
         var offset = stop + LogLimits.sectorBytes
         while offset + LogFrameHeader.bytes <= size {

@@ -128,7 +128,7 @@ extension StoreFile {
 
     /// Overwrites the change counter in the bytes read from page 1 with the log index of the pinned state.
     ///
-    /// SQLite drops its cache when the counter changes, and thus exactly when the pin moves (Pages.md, trap 3).
+    /// SQLite drops its cache when the counter changes, so exactly when another state is pinned (Pages.md, trap 3).
     private func patchChangeCounter(_ output: UnsafeMutableRawPointer, _ start: Int, _ count: Int) {
         let counter = UInt32(truncatingIfNeeded: pinned.index).bigEndian
         for offset in [24, 92] where offset >= start && offset + 4 <= start + count {

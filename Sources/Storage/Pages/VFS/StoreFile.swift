@@ -21,7 +21,7 @@ struct StoreFile {
     var isWriter: Bool
     /// The store's `PendingPages.generation` when the writer connection was opened.
     ///
-    /// Once this connection's cache goes stale, the store's generation is higher, and reads and writes fail.
+    /// The store increments its generation when this connection's cache goes stale. Reads and writes then fail.
     var generation: UInt64
 
     static func open(
