@@ -15,7 +15,7 @@ extension ArchiveChain {
     /// The most segments that a search reads in each direction before it settles for a wider range of revisions.
     private static let readsMax = 64
 
-    /// The recorded clock jumps or, if there are none (older releases record none), those that file names reveal.
+    /// The recorded clock jumps, less retracted ones; if none are recorded (older releases), inferred from file names.
     package var clockJumps: [ClockJump] {
         guard jumps.isEmpty else {
             let retracted = jumps.filter(\.isRetracted)

@@ -89,7 +89,7 @@ package struct ArchiveChain {
         return windows
     }
 
-    /// Returns the error that reports the segment after `index` as missing, with as much of its name as is known.
+    /// The error for a missing segment after `index`, with as much of the segment's name as is known.
     package func missingSegment(after index: UInt64, in store: any ArchiveStore) -> ArchiveError {
         let folder = store.location + name.path + SegmentName.folder
         guard let next = segments.first(where: { $0.first > index }) else {

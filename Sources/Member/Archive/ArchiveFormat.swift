@@ -191,7 +191,7 @@ struct ChainEnd: FieldMessage {
     }
 }
 
-/// The file that names the process that last took over writing a chain; no other file is ever overwritten.
+/// The file that identifies a chain's latest writer process; it is the only file that is ever overwritten.
 struct WriterMark: FieldMessage {
     static let name = "writer"
 

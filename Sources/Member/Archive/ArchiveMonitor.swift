@@ -20,12 +20,12 @@ package struct ArchiveMonitor: Sendable {
     /// The latest progress of any writer, including this member.
     private var known = ArchiveProgress.empty
     private var completeAt: Tick
-    /// Samples of the revisions that this member has applied and no writer has reported yet, oldest first.
+    /// Samples of the revisions that this member has applied but no writer has reported as archived, oldest first.
     ///
     /// A follower that writes its own chain cannot tell that it lags behind the cluster, so other members measure that.
     private var unreported: [(revision: Int64, since: Tick)] = []
     private var isWriter = false
-    /// Whether the leader is another member that sends no reports, as older releases do.
+    /// Whether the leader is another member and sends no reports (older releases send none).
     private var leaderSendsNoReports = false
     /// Whether an archive should exist, because this member has the backup flags or the cluster has recorded one.
     package private(set) var isExpected = false

@@ -156,7 +156,6 @@ package final class ArchiveReplay {
         batchSummary = nil
     }
 
-    /// Compares the hash of all pages with the one that the cluster had.
     private func verify() throws(ArchiveError) {
         guard pages.databaseHash() == expectedHash else {
             throw corruption(

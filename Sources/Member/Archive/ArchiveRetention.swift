@@ -38,7 +38,7 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
-            // Checking a base is costly, so skip the chain's first base unless it lets another chain be removed.
+            // Checking a base is costly. No older base precedes the first, so check it only if it replaces a chain.
             let isLive = isLive && chain.name == current.name
             let isFirstNeeded = chains.contains {
                 Self.isReplaced($0, by: chain, from: first, isLive: isLive)

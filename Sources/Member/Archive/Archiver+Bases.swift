@@ -130,7 +130,7 @@ extension Archiver {
         let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
         chain?.upload = upload
         guard let rate = settings.bytesPerSecond else { return true }
-        // Time spent waiting for this step, up to one poll interval, counts as time already paused for the rate limit.
+        // The wait before this step, up to one poll interval, counts toward the pause that the rate limit requires.
         let start = max(
             nextPartAt.milliseconds,
             now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
@@ -143,8 +143,8 @@ extension Archiver {
         guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
-        // Check the chain first. If its volume was unmounted, the manifest that completes the base would be written to
-        // the empty mount point, without the pages.
+        // Check the chain first. If the archive's volume was unmounted, the manifest would be written to the empty
+        // mount point, and would declare a base complete whose pages are not there.
         guard try ownsChain(claiming: true) else {
             suspend()
             return true

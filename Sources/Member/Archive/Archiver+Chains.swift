@@ -71,8 +71,9 @@ extension Archiver {
         }
         try startChain(at: context, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
-        // Record a rollback only if nothing else explains the chain's extra changes. A clone does, if this process
-        // wrote the chain and shows no sign of a VM revert. So does lag, if each member writes its own chain.
+        // Record a rollback only if nothing else explains the chain's extra changes. A clone explains them if the chain
+        // is contested, or if this process wrote it and shows no sign of a VM revert. Lag explains them if each member
+        // writes its own chain and this member is not the sole voter.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
             settings.member == 0 || context.isSoleVoter
         {
@@ -164,7 +165,7 @@ extension Archiver {
         let mark = try WriterMark.read(of: name, in: store)
         if isClaimed, mark?.token == token {
             // A matching token is not enough: the destination may have been restored from a copy, or this process
-            // reverted to a VM snapshot. So also check that the last segment it wrote is still the chain's last.
+            // reverted to a VM snapshot. So also check that the chain still ends with this process's last segment.
             guard let last = chain?.tail.lastSegment?.text else { return true }
             let names = try store.names(from: last, in: name.path + SegmentName.folder)
             guard names.first == last else {

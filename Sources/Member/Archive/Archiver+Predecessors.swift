@@ -44,8 +44,8 @@ extension Archiver {
     /// Returns the last revision of `other` known to come from this cluster; nil if `other` has no foreign revisions.
     ///
     /// Changes that this member lacks are either foreign, or were lost in a rollback of its data to an older copy. A
-    /// rollback requires a restart, and leaves no chain that this member can continue. So it cannot explain changes
-    /// that were written after `former`, or after this process started: those are foreign.
+    /// rollback requires a restart, and leaves no chain that this member can continue. So changes that were written
+    /// after `former`, or after this process started, cannot have been lost in a rollback and must be foreign.
     ///
     /// - Parameter former: the chain that this process wrote previously.
     private func ownRevision(of other: ArchiveChain, former: ArchiveChain?) throws(ArchiveError)

@@ -173,7 +173,7 @@ package final class Archiver {
 
     /// The request that updates the cluster's replicated record of its archive; nil if the record is up to date.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        // Do not wait for the new base: an undo often follows a rollback at once, and it checks `rollbackSecond`.
+        // Do not wait for the new base: `martlet undo` checks `rollbackSecond`, and often runs right after a rollback.
         if rollbackSecond > record.rollbackSecond {
             var request = ArchiveRequest(.recordRollback)
             request.rollbackSecond = rollbackSecond

@@ -1,8 +1,8 @@
 // ChainOrder.swift: which chains (unbroken logs) of a backup archive supersede, or come after, which others.
 // Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Offline/Archive).
 // Source: Formats.md, "The order of chains". Each base (full copy of the database) lists the other chains that its
-// writer saw, and where they ended. If such a chain has grown since, the two were written concurrently, whatever the
-// clocks say. A timeline is a cluster's history since its bootstrap or restore.
+// writer saw, and where they ended. If a listed chain has grown since, it was written concurrently with the base's
+// chain, whatever the clocks say. A timeline is a cluster's history since its bootstrap or restore.
 
 internal import Storage
 
@@ -85,7 +85,7 @@ extension [ArchiveChain] {
     package func ownRevision(of chain: ArchiveChain) -> Int64? {
         var marks: [ChainEnd] = []
         for later in prefix(while: { $0.name != chain.name }) {
-            // Skip a chain already known to come from a clone, because it would mark the real cluster as foreign.
+            // Ignore the marks of a chain known to come from a clone: they would call the real cluster foreign.
             guard !marks.contains(where: { $0.chain == later.name.path && $0.ownRevision == 0 })
             else { continue }
             marks += later.origin?.predecessors.filter(\.isForeign) ?? []

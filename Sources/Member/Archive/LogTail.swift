@@ -21,7 +21,7 @@ struct LogTail {
     /// Whether the last entry that was buffered or archived belongs to a batch that continues in the next entry.
     private var isInBatch: Bool
 
-    /// - Parameter cursor: reading starts after this index; the entries after `end` up to it must change no pages.
+    /// - Parameter cursor: reading starts after this index; entries between `end` and `cursor` must change no pages.
     init(chain: ChainName, end: ArchivePosition, cursor: UInt64, isInBatch: Bool = false) {
         (self.chain, self.end, self.cursor) = (chain, end, cursor)
         (newest, self.isInBatch) = (end, isInBatch)

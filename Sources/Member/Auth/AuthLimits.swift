@@ -20,13 +20,13 @@ package enum AuthLimits {
     /// The size of a SHA-256 digest.
     static let digestBytes = 32
 
-    /// The number of letters in a token's secret; 52^16 gives 91 bits (A3).
+    /// The number of letters in a token's secret; 52^16 gives 91 bits (Rules.md A3).
     package static let secretLength = 16
     /// The longest token that is accepted; a JWT signed with 4096-bit RSA has about 900 bytes.
     package static let tokenBytesMax = 8192
     /// The size of an event loop's token cache, which is cleared when it is full.
     package static let tokensPerLoopMax = 4096
-    /// The most calls per event loop that wait for their login to be applied here, and the most messages of each call.
+    /// Limits both the calls per event loop that wait until this member applies their login, and each call's messages.
     package static let waitingMessagesMax = 1024
     /// The total size of those waiting messages per event loop; by default, one message has at most 2 MiB.
     package static let waitingBytesMax = 16 << 20
@@ -35,7 +35,7 @@ package enum AuthLimits {
 
     /// How often per token lifetime an event loop tells the leader that a token in its cache is still in use.
     ///
-    /// The leader keeps each login for one such interval longer, so that an unreported use cannot let it expire early.
+    /// The leader extends each login by one such interval, so that it cannot expire before a use is reported.
     package static let renewalsPerLifetime: UInt64 = 8
 
     /// Passwords queued for hashing; at 60 ms each on one thread, the last waits for 4 s.

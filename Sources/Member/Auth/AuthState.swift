@@ -11,7 +11,7 @@ package final class AuthState {
     package static let root = Array("root".utf8)
 
     package let isEnabled: Bool
-    /// Counts changes of users, roles and permissions (A2).
+    /// Counts changes of users, roles and permissions (Rules.md A2).
     package let revision: UInt64
     /// Sorted by name.
     package let users: [AuthUserRow]
@@ -113,8 +113,8 @@ package final class AuthState {
 
     /// Rejects a caller that is not a current user, and returns its current permissions.
     ///
-    /// Used for leases, where the auth revision is ignored, as in etcd. Otherwise any auth change could make a renewal
-    /// fail, and a lock holder would lose its lock.
+    /// Used for leases. As in etcd, the auth revision is ignored: otherwise any auth change could make a renewal fail,
+    /// and a lock holder would lose its lock.
     package func checkUser(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard let grant = grant(of: caller.name) else { throw .permissionDenied }
@@ -128,13 +128,13 @@ package final class AuthState {
         guard grant.isRoot else { throw .permissionDenied }
     }
 
-    /// Requires the role "root", unless the caller is the user `name` (A9).
+    /// Requires the role "root", unless the caller is the user `name` (Rules.md A9).
     package func checkRoot(_ caller: Caller?, orIsUser name: [UInt8]) throws(EtcdError) {
         if let caller, caller.name == name, user(name) != nil { return }
         try checkRoot(caller)
     }
 
-    /// Requires the role "root", unless the caller has `role` (A9).
+    /// Requires the role "root", unless the caller has `role` (Rules.md A9).
     package func checkRoot(_ caller: Caller?, orHasRole role: [UInt8]) throws(EtcdError) {
         if let caller, user(caller.name)?.roles.contains(role) == true { return }
         try checkRoot(caller)

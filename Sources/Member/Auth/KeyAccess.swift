@@ -45,7 +45,7 @@ package struct KeyAccess {
         if request.prevKV { try read(request.bounds) }
     }
 
-    /// Checks a read-only transaction, whose operations are all range requests (T4).
+    /// Checks a read-only transaction, whose operations are all range requests (Rules.md T4).
     package func checkReads(_ txn: TxnRequest) throws(EtcdError) {
         for compare in txn.compare {
             try read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))

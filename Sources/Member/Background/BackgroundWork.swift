@@ -59,7 +59,7 @@ struct BackgroundWork {
     private var rewriting: ValueRewriting
     /// The start of the turn that ran the last step; nil once that turn has ended.
     private var stepBegan: Tick?
-    /// The estimated cost of a page read in background steps, which unlike requests read old, often uncached pages.
+    /// The estimated cost of a page read in a background step; unlike requests, steps read old, often uncached pages.
     private var stepLoadCost = PageLoadCost(loads: 0)
     /// The total pages that compaction, defragmentation and value rewriting have read from the database file.
     private var stepLoads = 0
@@ -135,13 +135,13 @@ struct BackgroundWork {
         checkDefragmentation(now: now)
     }
 
-    /// Schedules a checkpoint that resets a renewed lease to its full TTL (L11), and responds after it.
+    /// Schedules a checkpoint that resets a renewed lease to its full TTL (Rules.md L11), and responds after it.
     mutating func checkpointSoon(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         urgentCheckpoints.append(id)
         renewalsAwaitingCheckpoint.append(response)
     }
 
-    /// Revokes expired leases without waiting for the next check, and responds once lease `id` is gone (L3).
+    /// Revokes expired leases without waiting for the next check, and responds once lease `id` is gone (Rules.md L3).
     mutating func expireNow(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         nextLeaseCheck = pausedUntil
         keepAlivesAwaitingRevocation.append((id, response))
@@ -200,7 +200,7 @@ struct BackgroundWork {
     ) -> DueWork {
         var due = DueWork(takenFrom: self)
         guard now >= pausedUntil else { return due }
-        // While the store is corrupt, no key or revision may be deleted, even by background work (M4).
+        // While the store is corrupt, no key or revision may be deleted, even by background work (Rules.md M4).
         let isCorrupt = executor.isCorrupt || corruptAlarm == .due
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
@@ -297,7 +297,7 @@ struct BackgroundWork {
             ids += leases.soonest(
                 ReplicaLimits.leaseCheckpointsPerBatchMax, longerThan: checkpointTTLMin)
         }
-        // Stop the event loops from renewing these leases in memory: the replica must persist the next renewal.
+        // Stop in-memory renewals on event loops: after a checkpoint, the replica must persist a lease's next renewal.
         for id in ids { leases.unshare(id) }
         return ids
     }
@@ -328,7 +328,7 @@ struct BackgroundWork {
         let connection = executor.keys.reader.connection
         let loadsBefore = connection.pageLoads
         // Take no step in the batch that began the compaction. The step could remove revisions that this batch wrote,
-        // and followers still have to read their watch events from those.
+        // before followers have read the watch events of those revisions.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
         if due.rewritesValues { try rewriteValues(on: executor) }
@@ -372,7 +372,7 @@ struct BackgroundWork {
                 continue
             }
             guard !executor.isCorrupt else {
-                // No lease is revoked under the CORRUPT alarm, so fail. etcd would block the whole stream.
+                // No lease is revoked under the CORRUPT alarm, so fail the keepalive; etcd would block its stream.
                 responses.append(
                     ProposedBatch.Response(
                         to: waiter.response.origin, .failure(EtcdError.corrupt.status)))

@@ -13,7 +13,7 @@ package struct DiskSpaceMonitor {
     package static let reserveBytes: UInt64 = 8 << 20
     /// A disk that was full counts as having space again only when this much more is free.
     static let hysteresisBytes: UInt64 = 4 << 20
-    /// Optional work that grows the database stops this far from a full disk, as free space is only polled.
+    /// Optional work that grows the database stops this far from a full disk, because free space is only polled.
     static let marginBytes: UInt64 = 32 << 20
     /// If the log has less preallocated space than this and cannot get more, writes that add data are refused.
     static let logBytesMin = 24 << 20
@@ -27,7 +27,7 @@ package struct DiskSpaceMonitor {
     private(set) var spareBytes: UInt64?
     /// Whether the disk is full or within `marginBytes` of it.
     private(set) var isNearlyFull = false
-    /// Whether the log has run out of disk space; while it has, each `check` makes it try to allocate again.
+    /// Whether the log has no disk space left; while this is true, each `check` has the log retry its allocation.
     private(set) var isLogFull = false
 
     package init(disk: any Disk, directory: String) {

@@ -45,12 +45,12 @@ package enum BootstrapVerdict: Equatable {
     /// acknowledged. So if any peer runs the cluster, only the leader can admit this member. Otherwise a quorum that
     /// includes this member must be bootstrapping, or all peers must respond.
     ///
-    /// The caller must have probed all peers. Until this member's client URLs are in the member table, only the peers
-    /// that it voted for, followed or led know that it took part.
+    /// The caller must have tried to probe every peer. Until this member's client URLs are in the member table, its
+    /// participation is known only to the peers that it voted for, followed or led.
     ///
     /// Undecided peers count only if all peers respond, because an unresponsive peer may have committed entries with
-    /// this member before its disk was lost. A running peer that is not the leader leaves the same doubt. A leader does
-    /// not: it has a quorum without this member, and that quorum has every committed entry.
+    /// this member before this member lost its disk. A running peer that is not the leader cannot rule that out either.
+    /// A leader can: it has a quorum without this member, and that quorum has every committed entry.
     ///
     /// - Parameters:
     ///   - verdicts: one for each other initial member; none may be a refusal.

@@ -16,7 +16,7 @@ package struct ClusterSearch: Sendable {
     /// The error from persisting a bootstrap request; once it is set, all requests are refused.
     package private(set) var failure: StorageError?
 
-    /// Returns nil if the directory has an identity or data; those of a removed member do not count.
+    /// Returns nil if the directory has an identity or data, unless they belong to a removed member.
     ///
     /// Startup refuses a directory that has data but no identity.
     ///

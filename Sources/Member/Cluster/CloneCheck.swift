@@ -1,8 +1,8 @@
 // CloneCheck.swift: decides whether a process that connects with a member's ID is that member or a clone of it.
 // Belongs here: the decision and its error message. Never here: the member list (PeerDirectory.swift).
 // Why: a clone (a process that runs on a copy of a member's data) would cast a second vote if it got messages. Even
-// accepting its connection would displace the real member's. Members dial only the URLs in their member tables, so a
-// clone that runs elsewhere gives itself away: its hello (the handshake) says that no peer has connected to it.
+// accepting its connection would displace the real member's connection. Members dial only the URLs in their member
+// tables, so a clone at another URL is detectable: its hello (handshake) says that no peer has connected to it.
 
 internal import Calls
 internal import Etcd

@@ -29,7 +29,7 @@ struct ClusterView: Equatable, Sendable {
         var format: StoreFormat?
     }
 
-    /// How long a connection must have lasted to count in a membership change (K3).
+    /// How long a connection must have lasted to count in a membership change (Rules.md K3).
     static let steadyMilliseconds: UInt64 = 5000
 
     /// All members except the leader; a member that is not listed counts as disconnected.
@@ -41,7 +41,7 @@ struct ClusterView: Equatable, Sendable {
         peers.first { $0.id == id }?.contact ?? .none
     }
 
-    /// Whether a member's match index has reached 90% of the leader's last index, as in etcd (K6).
+    /// Whether a member's match index has reached 90% of the leader's last index, as in etcd (Rules.md K6).
     func isCaughtUp(_ id: MemberID) -> Bool {
         guard let peer = peers.first(where: { $0.id == id }) else { return false }
         return Double(peer.match.rawValue) >= Double(lastIndex.rawValue) * 0.9

@@ -50,7 +50,7 @@ package struct DesiredMembership: Sendable {
     /// Names are in natural sort order (n-2 before n-10), so the highest ordinals leave first.
     ///
     /// A pod that the StatefulSet no longer has is surplus even if the cluster is below the desired size. Kubernetes is
-    /// stopping it, so it would become an unavailable voter, and could take the slot of a pod that is about to join.
+    /// stopping that pod, so it would become an unavailable voter, and could take the slot of a pod about to join.
     package var surplus: [MemberRow] {
         guard declared.count > 0 else { return [] }
         let ordered = members.sorted { Self.isBefore($0, $1) }
@@ -119,8 +119,8 @@ package struct DesiredMembership: Sendable {
 
     /// The next learner to promote among those that have caught up; nil if there is none.
     ///
-    /// An even number of voters enlarges the quorum but tolerates no more failures. So with three voters, for example,
-    /// a learner waits until a second learner is ready or a voter leaves.
+    /// An even number of voters needs a larger quorum than one voter fewer, but tolerates no more failures. So with
+    /// three voters, for example, a learner waits until a second learner is ready or a voter leaves.
     package func nextToPromote(among ready: [MemberID]) -> MemberID? {
         let leaving = surplus.map(\.member)
         let ready = ready.filter { !leaving.contains($0) }

@@ -26,7 +26,7 @@ package final class PeerDirectory {
 
     /// Known members that have taken part in consensus since this process started.
     private var participants: [MemberID] = []
-    /// Whether some voter may have no client URLs in the table yet, so that only `participants` can show that it ran.
+    /// Whether some voter may still lack client URLs in the table; only `participants` can show that such a voter ran.
     private var awaitsInitialMembers = true
 
     /// Evidence that a peer has the cluster's real data and this member does not.
@@ -38,7 +38,7 @@ package final class PeerDirectory {
     /// The number of initial members, including this one; 0 if this member did not bootstrap the cluster.
     package private(set) var initialMemberCount = 0
     private var beganEmpty = false
-    /// Whether this member migrated as the only member from an etcd that had run, rather than from a fresh restore.
+    /// Whether this member migrated from a single-node etcd that had already run, rather than from a fresh restore.
     private var migratedAsSingleNode = false
     /// The persisted outcome of the migration from etcd; nil if there was none.
     package private(set) var migrationState: MigrationState?
@@ -198,7 +198,7 @@ package final class PeerDirectory {
         participants.append(member)
     }
 
-    /// The response to a member that starts without data (K10); nil if this member has no reliable information.
+    /// The response to a member that starts without data (Rules.md K10); nil if this member cannot respond reliably.
     package func respond(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse?
     {
         let hasTakenPart = participants.contains(MemberID(request.memberID))
@@ -317,7 +317,7 @@ package final class PeerDirectory {
 
     /// Whether a peer with an unknown ID or URL may have been added or moved while this member was offline.
     ///
-    /// No peer is believed while another member is known to lead, because that leader will replicate the membership.
+    /// No such peer is trusted while another member is known to lead, because that leader will replicate the change.
     /// Otherwise the peer must meet two conditions:
     /// - Its log is recent enough that this member would vote for it. This excludes a stale clone (a copy) of a moved
     ///   member, which would vote without the entries that the real member acknowledged.

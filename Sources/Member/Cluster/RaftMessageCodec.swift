@@ -20,7 +20,7 @@ package struct SenderStamp: Hashable, Sendable {
     var lostThrough = EntryID.zero
     /// The newest store format that the sender allows the cluster to use.
     var acceptedFormat = StoreFormat.plain
-    /// Lists the forwarded requests that each entry in the message holds, with their responses.
+    /// For each entry in the message, the forwarded requests that the entry holds and their responses.
     var receipts: [EntryReceipts] = []
     /// The sender's memory limit and free disk space; set only on heartbeats, vote requests and their responses.
     var capacity = MemberCapacity()

@@ -1,6 +1,6 @@
 // RaftTypes.swift: member IDs and log indexes where they meet Storage's rows and text.
 // Belongs here: conversions that several files need. Never here: fields of encoded messages (their codecs).
-// Source: Storage and Etcd do not depend on Raft, so they keep both as numbers.
+// Source: Storage and Etcd do not depend on Raft, so they keep member IDs and log indexes as plain numbers.
 
 package import Calls
 internal import Etcd
@@ -11,7 +11,7 @@ extension MemberID {
     /// The ID that no member has.
     static let nobody = MemberID(0)
 
-    /// The ID in hexadecimal, as etcd's tools print it (G19).
+    /// The ID in hexadecimal, as etcd's tools print it (Rules.md G19).
     package var idText: String { rawValue.idText }
 }
 

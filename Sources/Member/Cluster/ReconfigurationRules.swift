@@ -18,7 +18,7 @@ struct ReconfigurationRules {
 
     private static func quorum(of count: Int) -> Int { count / 2 + 1 }
 
-    // Counts the members that have ever started: a member publishes its name at its first start (K9).
+    // Counts the members that have ever started: a member publishes its name at its first start (Rules.md K9).
     private static func started(_ members: [MemberRow]) -> Int {
         members.count { !$0.name.isEmpty }
     }
@@ -36,7 +36,7 @@ struct ReconfigurationRules {
     /// Refuses an addition unless enough existing voters are started and connected to form the enlarged quorum.
     ///
     /// When a voter is added, members that await automatic promotion (`joining`) count as voters, as they would in
-    /// etcd. A sole member may add another (K4).
+    /// etcd. A sole member may add another (Rules.md K4).
     func checkAdding(isLearner: Bool) throws(EtcdError) {
         let voters = isLearner ? voters : members.filter { $0.role != .learner }
         if !isLearner {
@@ -67,8 +67,8 @@ struct ReconfigurationRules {
         guard Self.started(rest) >= Self.quorum(of: rest.count) else {
             throw .notEnoughStartedMembers
         }
-        // Removing a connected voter leaves one connected voter fewer. Removing a disconnected one does not, but the
-        // cluster may just have lost its quorum with that voter, so check that enough of the rest respond.
+        // Removing a connected voter lowers the number of connected voters by one. Removing a disconnected voter does
+        // not, but its failure may just have cost the cluster its quorum, so check that enough of the rest respond.
         let isLost = id != ownID && view.contact(with: id) == .none
         let count = isLost ? responsive(rest) : connected(voters) - 1
         guard count >= Self.quorum(of: rest.count) else { throw .unhealthy }

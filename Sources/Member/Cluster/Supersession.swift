@@ -1,8 +1,8 @@
 // Supersession.swift: detects a single-node cluster that was bootstrapped in place of an existing, larger cluster.
 // Belongs here: the decision and its message. Never here: the marker file (DataDirectory+Superseded.swift), stopping.
 // Why: the first member of a cluster that grew by `member add` lists only itself in --initial-cluster. After losing its
-// disk it has no peer to ask, and bootstraps an empty cluster with the same IDs. It learns that this store is
-// superseded only from the hello (handshake) of a member of the real cluster that connects to it.
+// disk it has no peer to ask, and bootstraps an empty cluster with the same IDs. It learns that its new store is
+// superseded only when a member of the real cluster connects and sends a hello (handshake).
 
 internal import Calls
 internal import Etcd
