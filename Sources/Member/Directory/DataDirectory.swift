@@ -207,7 +207,7 @@ package struct DataDirectory {
     /// The marker that records why a peer refused this member's bootstrap; removed when a new identity is set.
     package var refusalPath: String { "\(path)/\(Self.refusalName)" }
 
-    /// The marker that exists from when `--force-new-cluster` is applied until the first start without that flag.
+    /// The marker that `--force-new-cluster` creates; the first start without that flag removes it.
     package var forcedMarkerPath: String { "\(path)/\(Self.forcedName)" }
 
     /// Whether a peer refused this member's bootstrap at an earlier start.

@@ -2,9 +2,9 @@
 // Belongs here: the file DIR/log, and the owner file of a separate log. Never here: the log itself (Storage), the rest
 // of the data directory (DataDirectory.swift).
 //
-// DIR/log, in the data directory, is either the log directory or a file that points to a separate one (`LogMark`). That
-// file and the separate log's file `owner` hold the same random number, the mark. Each start renews the mark, so that
-// an older copy of either directory no longer matches the other.
+// DIR/log, in the data directory, is either the log directory or a file that points to a separate one (`LogMark`). The
+// pointer file and the file `owner` in the separate log hold the same random number, the mark. Each start renews it, so
+// that an older copy of either directory no longer matches the other.
 
 package import Storage
 
@@ -121,7 +121,7 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in try disk.lock("\(path)/LOCK") }
     }
 
-    /// Marks the log and then the data directory, so that the data directory never points to an unmarked log.
+    /// Writes a mark to the log and then to the data directory, so that the latter never points to an unmarked log.
     private static func begin(
         _ path: String, _ directory: String, _ disk: any Disk
     ) throws(StorageError) -> any DiskLock {

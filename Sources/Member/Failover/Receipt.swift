@@ -93,7 +93,7 @@ extension EntryReceipts {
             var reader = ProtoReader(list)
             var found: [Receipt] = []
             while let field = try reader.nextField() {
-                // A receipt is encoded with its member first, so the rest of another member's is not decoded.
+                // A receipt is encoded with its member first, so other members' receipts are skipped after that field.
                 var (ahead, isSkipped) = (reader, field.number != 1)
                 if !isSkipped {
                     try ahead.nested(field) { (receipt) throws(WireError) in

@@ -3,8 +3,8 @@
 // (Replica+Forward.swift), a deposed leader's own requests (Replica+Orphans.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
-// An entry's receipts name the forwarded requests that may have changed the store in it, and carry the responses that
-// fit. They are sent with the entry but kept only in memory, so a member may have an entry without its receipts.
+// An entry's receipts name the forwarded requests whose changes it may hold, and carry their responses up to a size
+// limit. Receipts are sent with the entry but kept only in memory, so a member may have an entry without its receipts.
 //
 // A leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log.
 // A member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it
@@ -18,7 +18,8 @@ internal import Synchronization
 extension Replica {
     /// Whether this leader may execute a request.
     ///
-    /// False if it was forwarded in another term or before a fence (+Fence), because its sender may resend it.
+    /// False if the request was forwarded in another term, or before a fence (a barrier request, Replica+Fence.swift).
+    /// Its sender may resend such a request, which could then be executed twice.
     func mayExecute(_ request: ReplicaRequest) -> Bool {
         #if SIMULATION
             if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
@@ -36,7 +37,7 @@ extension Replica {
         if !isSingleNode { keep([EntryReceipts(of: entry, responses: responses)]) }
     }
 
-    /// Keeps receipts until their requests time out; a follower keeps all, as it would send them if it became leader.
+    /// Keeps receipts until their requests time out; a follower keeps other members' too, in case it becomes leader.
     func keep(_ receipts: [EntryReceipts]) {
         #if SIMULATION
             if settings.isFirstRelease { return }

@@ -7,7 +7,7 @@ package import Raft
 package import Storage
 
 extension Entry {
-    /// The bit that is set in the stored kind of an entry if applying it leaves the store in format 2 or later.
+    /// The bit in an entry's stored kind that means: after applying this entry, the store is in format 2 or later.
     fileprivate static let formatMark: UInt8 = 0x80
 
     /// Converts an entry that was read from the log on disk.

@@ -11,7 +11,7 @@ extension Executor {
         let requested =
             request.version == 0 ? .newest : StoreFormat(version: UInt8(clamping: request.version))
         let support = support(for: requested)
-        // Only a format above the current one needs all members' consent; they all read the current and older ones.
+        // Only a format above the current one needs all members' consent; every member can read the other formats.
         if request.version > 0, requested <= converter.state.current || support.isUnanimous {
             try refuseIfCorrupt()
             try storing { () throws(StorageError) in try converter.change(to: requested) }

@@ -15,7 +15,7 @@ struct ValueRewriting {
     private var limit: Int
     private let limitMax: Int
 
-    /// The time between scheduled passes; it limits how often they rewrite a frequently updated value in full.
+    /// The time between scheduled passes, which limits how often a frequently updated value is rewritten in full.
     static let passMilliseconds: UInt64 = 3_600_000
     /// The pause after a failure at the smallest step size.
     private static let retryMilliseconds: UInt64 = 60_000
@@ -42,7 +42,7 @@ struct ValueRewriting {
 
     /// When the next step is due; nil for never.
     ///
-    /// - Parameter isCompacting: whether a compaction is running; a pass waits, as compaction lists the stale bases.
+    /// - Parameter isCompacting: whether a compaction is running; a pass waits, because compaction finds stale bases.
     func due(for format: FormatState, isCompacting: Bool) -> Tick? {
         guard format.cursor == nil else { return nextStep }
         return format.current > .plain && !isCompacting ? max(nextStep, nextPass) : nil
@@ -64,7 +64,7 @@ struct ValueRewriting {
         return true
     }
 
-    /// Backs off after a batch with a step was discarded, perhaps for its size or because of an unreadable page.
+    /// Backs off because the batch that held a step was discarded, perhaps for its size or for an unreadable page.
     mutating func failed(now: Tick) {
         if limit == 1 { hold(until: now.advanced(milliseconds: Self.retryMilliseconds)) }
         limit = max(1, limit / 2)

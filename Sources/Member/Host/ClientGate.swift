@@ -12,7 +12,7 @@ package struct ClientGate {
         case known
         /// A quorum has confirmed that the local state is up to date.
         case readable
-        /// The member table has this member's name and client URLs (K9).
+        /// The member table has this member's name and client URLs (Rules.md K9).
         ///
         /// Only then does this member count as started, so a script that sees it serve can safely add the next member.
         case published
@@ -58,9 +58,9 @@ package struct ClientGate {
 
     /// The conditions that this member's row in the member table satisfies.
     ///
-    /// A `joining` member, a learner that awaits automatic promotion, satisfies none (K4): it would refuse nearly all
-    /// requests until it catches up. After a crash, the promotion may be in its log but not yet in the table. It then
-    /// counts as `known`, so that it can serve without its peers, which may be down.
+    /// A `joining` member, a learner that awaits automatic promotion, satisfies none (Rules.md K4): it would refuse
+    /// nearly all requests until it catches up. After a crash, the promotion may be in the log but not yet in the
+    /// table. The member then counts as `known`, so that it can serve without its peers, which may be down.
     ///
     /// - Parameters:
     ///   - member: this member's name and URLs as configured, which `row` should match.

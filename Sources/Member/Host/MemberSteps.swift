@@ -24,7 +24,7 @@ package enum StartStep: CaseIterable {
 
 /// The shutdown steps; each starts when the previous one has finished.
 package enum StopStep {
-    /// Transfer leadership first, so that disconnected clients find a leader.
+    /// Transfer leadership first, so that the cluster has a leader when this member's clients reconnect elsewhere.
     case transferLeadership
     /// Finish client calls and accept no new ones.
     case endCalls

@@ -94,7 +94,7 @@ struct LeaseClock: Sendable {
         leases[id] = nil
     }
 
-    /// Renews a lease for its full TTL; nil if it does not exist or has expired (L3).
+    /// Renews a lease for its full TTL; nil if it does not exist or has expired (Rules.md L3).
     mutating func renew(_ id: Int64, now: Tick) -> Lease? {
         #if SIMULATION
             if ServerBug.leaseRenewalIgnored.isPlanted { return leases[id] }
@@ -127,7 +127,7 @@ struct LeaseClock: Sendable {
         if let deadline = shared.remove(id) { leases[id]?.extend(to: deadline) }
     }
 
-    /// Stops sharing all leases, so that only the replica renews them and its deadlines reflect every renewal.
+    /// Stops sharing all leases, so that only the replica renews them and this clock's deadlines reflect every renewal.
     mutating func unshareAll() {
         for id in leases.keys { unshare(id) }
     }
@@ -198,7 +198,7 @@ struct LeaseClock: Sendable {
         }
     }
 
-    /// All leases, soonest expiry first (L5).
+    /// All leases, soonest expiry first (Rules.md L5).
     func bySoonestExpiry() -> [Lease] {
         leases.values.map(withRenewal).sorted { ($0.deadline, $0.id) < ($1.deadline, $1.id) }
     }

@@ -52,7 +52,7 @@ package struct MemoryBudget: Equatable, Sendable {
         databaseBytes / PageLimits.pageBytes * PageLimits.tableBytesPerPage
     }
 
-    /// The smallest limit that leaves enough memory beside the page table of a database.
+    /// The smallest memory limit for a database of this size: one at which the page table takes an eighth.
     package static func limitBytes(forDatabaseBytes bytes: Int) -> Int { 8 * tableBytes(bytes) }
 
     /// The bytes deducted from the clients' share for the leader's leases and for a page table that outgrew its share.
@@ -64,7 +64,7 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The size of dirty pages that triggers a checkpoint: half of the database, within bounds.
     ///
     /// A checkpoint writes a page once however often it changed, so scattered updates of a large database cost fewer
-    /// bytes the longer it waits.
+    /// bytes when checkpoints are further apart.
     func checkpointBytes(databaseBytes: Int) -> Int {
         share(20, atMost: min(max(databaseBytes / 2, 16 << 20), 128 << 20))
     }
@@ -161,7 +161,7 @@ package struct MemoryBudget: Equatable, Sendable {
 
     /// The memory that all clients share.
     ///
-    /// An eighth of the limit above 128 MiB is left for the kernel and for fragmentation.
+    /// Of the part of the limit that exceeds 128 MiB, an eighth is left for the kernel and for fragmentation.
     package var clientBytes: Int { limitBytes - storeBytes - max(0, limitBytes - (128 << 20)) / 8 }
 
     /// The maximum number of client event loops; each has its own buffers and database connections.

@@ -1,9 +1,9 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
 // Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
-// The follower waits for the others to commit the batch, and then skips it by fetching a snapshot. If the quorum needs
-// this follower, it accepts the batch after all. A large batch spans several entries, which commit one by one, so a
-// committed entry does not prove that the others can commit the whole batch. Only a snapshot with the batch does.
+// The follower waits for the other members to commit the batch, and then skips it by fetching a snapshot. If they lack
+// a quorum, the follower accepts the batch after all. A large batch spans several entries, which commit one by one, so
+// a committed entry does not prove that the others can commit the whole batch. Only a snapshot with the batch does.
 
 internal import Raft
 
@@ -14,7 +14,7 @@ struct OversizedBatch {
     private var entry: EntryID
     private var commit: LogIndex
     private let since: Tick
-    /// The number of snapshots that lacked the batch since `commit` last advanced.
+    /// How many snapshots have turned out to lack the batch, counted from the last advance of `commit`.
     private var uselessSnapshots = 0
     private var isAccepted = false
 

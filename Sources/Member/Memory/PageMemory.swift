@@ -33,7 +33,8 @@ struct PageMemory {
     /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
     var isFull: Bool {
         guard usage.overlayBytes >= bytesMax else { return false }
-        // Readers of old states may have finished. Free their versions now: nothing is published while writes wait.
+        // Readers of old states may have finished. A publish would free their versions, but none occurs while writes
+        // wait, so free them now.
         usage.collect()
         return usage.overlayBytes >= bytesMax
     }

@@ -1,4 +1,4 @@
-// MigratingMember.swift: how a member with etcd's data responds to members without data while it awaits a majority.
+// MigratingMember.swift: how a member that awaits a majority to migrate etcd's data responds to members without data.
 // Belongs here: the two responses. Never here: interpreting them (BootstrapVerdict.swift, BootstrapParticipant.swift).
 // It responds as a running member without a leader would, which stops even older releases from bootstrapping a cluster.
 

@@ -31,7 +31,7 @@ package struct MigrationRequest: FieldMessage, Hashable {
     var outline = EtcdLogOutline()
     /// The voters in the etcd log from which the image was built; set in `hold` requests.
     var voters: [String] = []
-    /// The sender's URLs, needed because the receiver's log may end before the sender was added.
+    /// The sender's URLs, needed because the receiver's log may end before the entry that added the sender.
     package var peerURLs: [String] = []
     /// The log position from which the sender's image was built; nil without an image, and from earlier releases.
     var source: MigrationSource?

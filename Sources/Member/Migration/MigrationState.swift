@@ -93,7 +93,7 @@ package struct MigrationState: Equatable, Sendable {
     var imageVoters: [UInt64] = []
     /// The digest of the image on which the cluster runs; empty until the migration is complete.
     package var finalDigest = ""
-    /// The source of the final image, or else of `image`; nil if an earlier release did not record it.
+    /// The log position from which the final image (or else `image`) was built; nil if an earlier release omitted it.
     var source: MigrationSource?
 
     /// `source` if it is known; otherwise the end of the local log, because the image has that log's committed entries.

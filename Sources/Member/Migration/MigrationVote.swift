@@ -132,8 +132,8 @@ package struct MigrationVote: Sendable {
         guard !isComplete, response.clusterID == identity.clusterID else { return }
         ballotSeen = max(ballotSeen, response.ballot)
         guard response.finalDigest.isEmpty else {
-            // A peer that does not know its image's source assumes the end of its own log, and so may wrongly call the
-            // image outdated. If this member holds the same image, it completes anyway.
+            // A peer that does not know the log position of its image assumes the end of its own log, and so may
+            // wrongly call the image outdated. This member therefore completes anyway if it holds the same image.
             let isHeld =
                 response.rejection == .ownPagesOutdated
                 && response.finalDigest == state.image?.digest
@@ -192,7 +192,7 @@ package struct MigrationVote: Sendable {
 
     // MARK: handling requests
 
-    /// Whether a sender that is missing from this member's log may have been added after that log ends.
+    /// Whether a sender unknown to this member's log may have been added to the cluster by a later entry.
     ///
     /// Responding to such a sender is safe, because the sender still needs a majority of the voters in its own log. If
     /// that log lacks a membership change, a member of that majority has the change and refuses to vote. To keep
@@ -348,7 +348,7 @@ package struct MigrationVote: Sendable {
             advance(at: now)
         case .candidate:
             phase = .elected
-            // Keep an image that this member holds: a majority may have accepted it already (rule 2).
+            // Keep an image that this member holds: a majority may have accepted it already (rule 2 in the header).
             if let image = imageToKeep { didBuild(image, at: now) } else { votes = [] }
         case .elected: if let image = state.image, holdsCurrentImage { complete(image.digest, nil) }
         case .following: return

@@ -23,12 +23,12 @@ struct ListedRows {
     private var items: [Item] = []
     private var values: [[UInt8]] = []
     private(set) var valueBytes = 0
-    /// The memory use at which a sorted list is next pruned of the rows beyond the request's limit.
+    /// The memory use above which a sorted list next drops the rows beyond the request's limit.
     private var pruneBytes = 256 << 10
 
     private var revisions: [PackedRevision] = []
     private var position = 0
-    /// The first key and the number of the rows that did not fit in `revisions`; they are scanned again when needed.
+    /// The rows that did not fit in `revisions` (their first key and count); they are scanned again when needed.
     private var rowsToRescan: (key: Bytes, count: Int)?
     /// The encoded size of all rows.
     private(set) var byteCount = 0

@@ -14,7 +14,7 @@ package enum RangeLimits {
     /// At 0.1 ms per page on an SSD, the event loop's other calls wait 6 ms. A lower limit would slow down long reads
     /// when the OS has cached the file, because each step is followed by a pause (`turnPauseNanoseconds`).
     package static let pageLoadsPerStep = 64
-    /// The number of keys in the first message of a stream, which must be sent promptly (R15).
+    /// The number of keys in the first message of a stream, which must be sent promptly (Rules.md R15).
     static let firstChunkItems = 10
     /// The size of one part of a large response, and of one message of a stream.
     static let partBytes = 128 << 10

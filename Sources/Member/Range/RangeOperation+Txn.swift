@@ -8,7 +8,7 @@ extension RangeOperation {
     /// Executes a range within a transaction, and returns the encoded response.
     ///
     /// - Parameters:
-    ///   - newest: The current revision, which is read without searching the history; nil once the transaction wrote.
+    ///   - newest: The current revision, which is read without searching the history; nil after the first write.
     ///   - responseBytes: The size of the transaction's response so far.
     package static func inTxn(
         _ request: RangeRequest, in view: TxnView, headerRevision: Int64, newest: Int64?,

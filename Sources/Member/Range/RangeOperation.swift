@@ -44,7 +44,7 @@ package final class RangeOperation {
     }
 
     package let request: RangeRequest
-    /// The reader for `step`; released once a response in parts is measured, because any reader can read the parts.
+    /// The reader for `step`; released once a multi-part response has been measured, because any reader can continue.
     private var reader: KeyReader?
     private let header: ResponseHeader
     // The revision to read at; nil for the newest state.
@@ -359,7 +359,7 @@ package final class RangeOperation {
         return writer.take()
     }
 
-    /// The next message of a streamed response (R15); only the last one has the header, `more` and `count`.
+    /// The next message of a streamed response (Rules.md R15); only the last one has the header, `more` and `count`.
     ///
     /// - Parameter reader: any reader with an open transaction, not necessarily the one that `step` used.
     /// - Returns: nil if the rows have been compacted meanwhile.

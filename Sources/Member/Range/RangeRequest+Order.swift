@@ -11,7 +11,7 @@ extension RangeRequest {
             || maxCreateRevision != 0
     }
 
-    /// Whether the result is in ascending key order; as in etcd, an unknown sort order means no sorting (R12).
+    /// Whether the result is in ascending key order; as in etcd, an unknown sort order means no sorting (Rules.md R12).
     package var isInKeyOrder: Bool {
         !sortOrder.isKnown || sortTarget == .key && sortOrder != .descend
     }
@@ -19,7 +19,7 @@ extension RangeRequest {
     /// Whether the result is unfiltered and in key order, so that rows can be encoded as they are read.
     package var isPlain: Bool { isInKeyOrder && !hasFilters }
 
-    /// The number of rows to fetch before sorting; nil if all are needed, to filter or to sort them (R10).
+    /// The number of rows to fetch before sorting; nil if all are needed, to filter or to sort them (Rules.md R10).
     ///
     /// As in etcd, a request with a sort target but no sort order sorts only the first `limit + 1` keys.
     var fetchLimit: Int64? {
@@ -27,7 +27,7 @@ extension RangeRequest {
         return limit == .max ? nil : limit + 1
     }
 
-    /// Whether the filters let a key pass (R9, R13).
+    /// Whether the filters let a key pass (Rules.md R9, R13).
     func keeps(_ record: KeyRecord) -> Bool {
         let modified = record.revision.main
         if maxModRevision != 0, modified > maxModRevision { return false }

@@ -58,7 +58,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// The maximum number of terms kept; dropping the oldest makes the log appear to start later.
     private static let spansMax = 4096
-    /// The number of entries at the end of the log that all keep their checksums.
+    /// This many of the newest entries keep their checksums.
     private static let newestSampledCount: UInt64 = 1024
     /// Entries up to this index keep their checksums, so that a long log can be compared with a short one.
     private static let firstSampledCount: UInt64 = 64
@@ -146,7 +146,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// Whether `other` provably contains every entry that is committed in this log.
     ///
-    /// Matching terms are no proof, as an outsider could guess them, so the newest shared checksum must match too.
+    /// Matching terms are no proof, because an outsider could guess them. The newest shared checksum must match too.
     package func isContinued(by other: EtcdLogOutline) -> Bool {
         guard restoredRevision == other.restoredRevision,
             let term = term(of: committed), term == other.term(of: committed),

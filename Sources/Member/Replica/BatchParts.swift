@@ -1,7 +1,8 @@
 // BatchParts.swift: a batch that is too large for one log entry spans several, and takes effect only with the last.
 // Belongs here: which entries are applied, and when. Never here: splitting (PageStore+Write.swift).
 // Source: Replication.md, "Large batches". A batch's parts are proposed together, so they are consecutive entries of
-// one term. If the leader fails, some can commit without the last; the next term's first entry voids them everywhere.
+// one term. If the leader fails, some parts can commit without the last one. Every member then discards those parts
+// when it reaches the first entry of a later term.
 
 internal import Etcd
 package import Raft

@@ -141,7 +141,7 @@ struct BatchPipeline {
         return pause == .due
     }
 
-    /// Whether the next batch may contain only light requests; call it only while `hasWindow` is true.
+    /// Whether the next batch is limited to light (cheap) requests; call this only while `hasWindow` is true.
     mutating func admitsOnlyLight(now: Tick) -> Bool { pause.admitsOnlyLight(now: now) }
 
     mutating func restartDeadline(turnMilliseconds: UInt64) {
@@ -224,7 +224,8 @@ struct BatchPipeline {
 
     /// Removes and returns, oldest first, the orphans whose outcome is final once `last` is committed.
     ///
-    /// An orphan of an earlier term than `last` is decided even at a higher index: it can never follow `last`.
+    /// An orphan of an earlier term than `last` is decided even at a higher index: terms never decrease along the log,
+    /// so that orphan can no longer commit.
     mutating func takeOrphans(decidedBy last: EntryID) -> [ProposedBatch] {
         let isDecided = { (batch: ProposedBatch) in
             batch.index <= last.index || batch.term < last.term

@@ -4,7 +4,7 @@
 
 /// The compacted revision on the tip, which includes compactions that are not yet committed.
 struct CompactionMark {
-    /// -1 if the store was never compacted (C2).
+    /// -1 if the store was never compacted (Rules.md C2).
     private(set) var revision: Int64
     /// Whether a compaction has started since the last call of `takeNew`.
     private(set) var isNew = false

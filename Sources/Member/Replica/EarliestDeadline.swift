@@ -1,6 +1,6 @@
 // EarliestDeadline.swift: the minimum of several optional deadlines.
 // Belongs here: the comparison. Never here: the sources of the deadlines.
-// Source: the replica computes this after every turn, and an array would cost an allocation each time.
+// Why: the replica computes this after every turn, and an array would cost an allocation each time.
 
 struct EarliestDeadline {
     /// The earliest deadline added so far; nil if there is none.

@@ -13,7 +13,7 @@ struct FollowerState {
     /// A batch that exceeds this member's memory budget.
     var oversized: OversizedBatch?
 
-    /// Returns the bytes that an append message needs, and counts it as refused until `noteAccepted` is called.
+    /// Returns the bytes that an append message needs, and counts the message as refused until `noteAccepted`.
     ///
     /// An append without entries is the leader's probe. It is charged the size of the entries last refused, and so gets
     /// no response until they would fit. Otherwise the leader would resend them, only to be refused again.

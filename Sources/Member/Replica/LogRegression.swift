@@ -1,7 +1,7 @@
 // LogRegression.swift: members whose log went backwards, as after the restore of a disk image.
 // Belongs here: how a leader detects such a member, and which votes that member withholds. Never here: resending the
 // entries, which Raft does after every new connection (Progress.swift).
-// Why: a commit relies on a majority keeping the entry. A member that lost it could help elect a leader without it.
+// Why: a commit relies on a majority keeping the entry. A member that lost it could help elect a leader lacking it.
 
 internal import Raft
 

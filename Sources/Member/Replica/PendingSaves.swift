@@ -61,7 +61,7 @@ struct PendingSaves {
         return held.removeFirst().messages
     }
 
-    /// Dates the saves requested in a long turn to the turn's end, so that the turn does not count as disk latency.
+    /// Moves `requestedAt` of a long turn's saves to the turn's end, so that the turn does not count as disk latency.
     mutating func compensateForStall(from began: Tick, to now: Tick) {
         for index in saves.indices where saves[index].requestedAt == began {
             saves[index].requestedAt = now
