@@ -33,7 +33,7 @@ package enum Corruption: Equatable, Sendable {
 
 struct Repair {
     private(set) var corruption: Corruption?
-    /// Whether applying entries has stopped until a restart, because they depend on corrupt pages.
+    /// Whether this member has stopped applying entries until it restarts, because an entry needs a corrupt page.
     private(set) var isStalled = false
     /// The number of repairs begun since the replica started.
     private(set) var attempts = 0
@@ -64,7 +64,7 @@ struct Repair {
 
     /// Advances the round-robin; call this only if a repair started.
     ///
-    /// Otherwise the same member might be skipped in every round.
+    /// If attempts that could not start counted too, the same member might be skipped in every round.
     mutating func noteAttempt() { attempts += 1 }
 
     /// Records repaired pages; returns true if no corruption remains.

@@ -24,7 +24,7 @@ extension Replica {
         }
         guard !repair.isStalled else { return }
         if ownStart < range.upperBound { publishOwn(through: range.upperBound.previous) }
-        // The first leader generates the incarnation, unless a migration has chosen it.
+        // Read the incarnation until it is known: a new cluster has none before its first leader's batch commits.
         if status.incarnation == 0 { status.incarnation = try store.incarnation() }
         settleOrphans(by: range)
         settleForwarded(by: range)

@@ -45,8 +45,9 @@ extension Replica {
                 return
             }
             // Pause defragmentation while a snapshot pins old pages: the moved pages would soon fill
-            // `MemoryBudget.pinnedBytes` and so cancel the snapshot. Under the quota alarm, defragment anyway to help
-            // clear it. Puts are refused then, so they would not cancel a slow snapshot and end the pause.
+            // `MemoryBudget.pinnedBytes` and so cancel the snapshot. Do not pause under the quota alarm, which
+            // defragmentation helps to clear. With puts refused, no writes would cancel a slow snapshot to end the
+            // pause.
             if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
                 background.pauseDefragmentation(now: now)
             }
@@ -93,7 +94,7 @@ extension Replica {
         let countMax = isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax
         let bytesMax = capacity.budget.batchBytes
         if pipeline.admitsOnlyLight(now: now) {
-            // These requests overtake the isolated ones, so they do not count toward `isolatedCount`.
+            // Light requests overtake those being retried one per batch, so they do not count toward `isolatedCount`.
             return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax)
         }
         while true {
@@ -241,7 +242,7 @@ extension Replica {
         }
     }
 
-    /// The member ID for the response header: that of the member to which the client sent the request (G4).
+    /// The ID of the member to which the client sent the request, for the response header (Rules.md G4).
     func member(respondingTo origin: RequestOrigin) -> MemberID {
         if case .member(let member, _) = origin { return member }
         return node.id

@@ -15,7 +15,7 @@
 // no corrupt data. The repair clears all of these.
 //
 // A database that differs from the leader's counts as corrupt too. To detect that, each entry's page changes carry the
-// hash of the whole database, which a member compares with its own when it applies them.
+// hash of the whole database. A member compares it with its own hash when it applies the entry.
 
 internal import Raft
 package import Storage
@@ -45,7 +45,7 @@ extension Replica {
         if node.role == .leader {
             transferLeadershipToBest(reason: "this member's database is corrupt")
         }
-        // Repair even while leading: the next leader may be corrupt too, and transfer leadership back.
+        // Do not wait for the transfer: the next leader may be corrupt too, and hand leadership back to this member.
         guard let other = repair.source(among: repairSources) else { return }
         if output.repair(corruption, from: other) { repair.noteAttempt() }
     }
@@ -71,7 +71,7 @@ extension Replica {
 
     /// The peers to repair from: the leader first, then the others, in case the leader's copy is corrupt too.
     ///
-    /// If corruption hides the membership, the leader and the initial members are asked. Neither is enough alone: there
+    /// If the member table is unreadable, the leader and the initial members are asked. Neither is enough alone: there
     /// may be no leader without this member's vote, and the leader may not be an initial member.
     private var repairSources: [MemberID] {
         let known = node.membership.members

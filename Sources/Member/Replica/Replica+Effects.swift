@@ -66,8 +66,8 @@ extension Replica {
 
     /// Reads older entries from disk for a lagging member.
     ///
-    /// If Raft is given no entries, it repeats the request at once, which could loop forever. So Raft is first told of
-    /// entries that were removed from the log, and a request for entries that are not yet on disk is deferred.
+    /// If Raft is given no entries, it repeats the request at once, which could loop forever. So if the entries were
+    /// removed from the log, Raft is told of the removal first. If they are not on disk yet, the request is deferred.
     private func load(_ request: EntriesRequest) throws(StorageError) {
         guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
@@ -178,7 +178,7 @@ extension Replica {
         return true
     }
 
-    /// Discards the tip, and keeps uncommitted batches as orphans until the next leader commits or overwrites them.
+    /// Discards the tip; uncommitted batches become orphans, which wait for the next leader to commit or replace them.
     private func stepDown() {
         status.readsLocally = false
         #if SIMULATION

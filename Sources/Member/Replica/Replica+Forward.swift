@@ -12,9 +12,9 @@
 // member holds the leader's response until it has applied the state that the response reflects. The response to a
 // successful keepalive is not held, because it does not depend on local state.
 //
-// A receipt is a record, replicated with a log entry, that the entry holds a given request. A fence is a barrier
-// request that makes the leader refuse the sender's earlier requests. A read round is a number that a follower echoes
-// to confirm the leader's leadership for reads; it can travel on forwarded requests instead of heartbeats.
+// A receipt is sent with a log entry, and tells a follower that the entry holds a request that it forwarded. A fence is
+// a barrier request that makes the leader refuse the sender's earlier requests. A read round is a number that followers
+// echo to confirm that the leader still leads; it can travel on forwarded requests instead of heartbeats.
 
 internal import Calls
 internal import Etcd
@@ -42,7 +42,7 @@ extension Replica {
         }
     }
 
-    /// Drops an expired request with a timeout error; a local call needs none, as its event loop has timed it out.
+    /// Fails an expired request with a timeout, except a local call, which its event loop has already timed out.
     func drop(_ request: ReplicaRequest) {
         if case .call = request.origin { return }
         fail(request.origin, .timeout)
@@ -165,7 +165,7 @@ extension Replica {
         return round == .zero ? SenderState() : SenderState(term: node.term, round: round)
     }
 
-    /// Whether a forwarded request proves that this member still leads, because its sender completes a quorum.
+    /// Whether a forwarded request proves that this member still leads, because the two members form a quorum.
     func isConfirmed(by request: ReplicaRequest) -> Bool {
         guard case .member(let member, _) = request.origin else { return false }
         return node.isConfirmed(by: member, sentIn: request.sent.term)

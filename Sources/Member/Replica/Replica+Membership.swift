@@ -82,9 +82,9 @@ extension Replica {
 
     /// Persists the commit index now, instead of with the next log entry.
     ///
-    /// A member whose peer URL was updated is about to restart at the new URL. Even after a kill, it must find that
-    /// update committed in its own table. Otherwise, peers that missed the update would refuse it as a clone, that is,
-    /// as a process that runs on a copy of the member's data (`CloneCheck`).
+    /// A member whose peer URL was updated is about to restart at the new URL. Even if it is killed first, it must find
+    /// that update committed in its own table. Otherwise, peers that missed the update would refuse it as a clone: a
+    /// process that runs on a copy of the member's data (`CloneCheck`).
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)

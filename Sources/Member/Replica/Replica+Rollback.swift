@@ -32,8 +32,8 @@ extension Replica {
 
     /// Discards a batch whose transaction failed, and resets the tip.
     ///
-    /// Its requests fail, with three exceptions in which they are retried: they may fit if executed one per batch,
-    /// background work in the same batch may be at fault, or a cached page was corrupt.
+    /// Its requests normally fail. They are retried instead if they may fit when executed one per batch, if background
+    /// work in the same batch may be at fault, or if a cached page was corrupt.
     ///
     /// - Parameter begun: the number of requests whose execution started.
     func abandonBatch(
@@ -89,7 +89,7 @@ extension Replica {
         try resetTip()
     }
 
-    /// Fails a discarded batch's last request if it ran out of processor time, and returns the requests to retry.
+    /// Fails the request that ended a discarded batch by running out of processor time, if any; returns the others.
     ///
     /// That request would run out of time again, even in a batch of its own.
     private func failingSlowRequest(

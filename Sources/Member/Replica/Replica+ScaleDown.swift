@@ -25,7 +25,7 @@ extension Replica {
         guard let leaving = next else { return }
         let voters = publishedMembers.rows.filter { $0.role == .voter }
         let staying = voters.filter { $0.member != leaving.member }
-        // Wait until every connected voter that stays has caught up, as it may need entries from the leaving member.
+        // Wait until every connected voter that stays has caught up: it may need entries from the leaving member.
         let isReady = staying.allSatisfy { row in
             row.member == own || view.contact(with: row.member) == .none
                 || view.isCaughtUp(row.member)

@@ -6,7 +6,7 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Returns whether the log and memory have space for a message's entries; true for any message but an append.
+    /// Returns whether the log and memory have space for a message's entries; always true unless it is an append.
     func hasCapacity(for body: Message.Body) -> Bool {
         guard case .append(_, let entries, let commit) = body else { return true }
         let bytes =

@@ -103,7 +103,7 @@ extension Replica {
 
     /// Returns whether the local disk is overdue in saving entries that a quorum of other members has already saved.
     ///
-    /// It returns false if the quorum needs this disk, or if the other disks are just as slow. A leadership transfer
+    /// The result is false if the quorum needs this disk, or if the other disks are just as slow. A leadership transfer
     /// would not help then, because the election and the next leader would wait for the same disks.
     private func isDiskBehind() -> Bool {
         saves.isLaggingBehindPeers(now: now, tolerance: settings.electionTimeoutMilliseconds) {

@@ -84,8 +84,8 @@ extension Replica {
     /// They accumulate into larger, cheaper batches until a commit, a response or the next tick wakes the replica.
     package var coalescing: CoalescedRequests {
         if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
-            // A sole voter may have no ticks, so keepalives must still wake it. Otherwise they would wait for a slow
-            // disk, and their leases could expire.
+            // A sole voter may have no ticks to wake it, so keepalives must do so. Otherwise they would wait until a
+            // slow disk finishes its write, and their leases could expire.
             return status.readsLocally ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }

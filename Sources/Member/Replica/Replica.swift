@@ -230,7 +230,7 @@ package final class Replica {
             }
         }
         guard checkRegression(message, stamp: stamp) else { return }
-        // Stop if an append conflicts with a committed entry. Call the check only for appends: it copies `RaftNode`.
+        // Stop if an append conflicts with a committed entry. Skip other messages, because the call copies `RaftNode`.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }

@@ -1,7 +1,7 @@
 // ReplicaLimits.swift: the limits of the replica and of its output to event loops.
 // Belongs here: constants and the arithmetic that justifies them. Never here: user settings (Settings).
 // A batch is a group of requests that the leader executes as one SQLite transaction. Its work is counted in key changes
-// of about 6 us each; other work is converted to that unit.
+// of about 6 us each; other work is converted to that unit. Numbers such as G14 and L6 refer to Rules.md.
 
 internal import Storage
 
@@ -45,7 +45,7 @@ package enum ReplicaLimits {
     static let changesPerCachedPageLoad = 10
     /// The file is assumed to be cached after a turn that averaged at least this many page loads per millisecond.
     static let cachedPageLoadsPerMillisecond: UInt64 = 10
-    /// A turn with fewer page loads is too short to show whether the file is cached, as turns are timed in whole ms.
+    /// A turn with fewer page loads is too short to show whether the file is cached: turns are timed in whole ms.
     static let sampledPageLoadsMin = 50
     /// The bytes of a deleted key that count as one extra change.
     ///
@@ -128,7 +128,7 @@ package enum ReplicaLimits {
     static let forwardedToAllMax = 2 * forwardedRequestsMax
     /// Bytes of all forwarded requests, plus the responses that wait for this member to apply their entries.
     static let forwardedBytesMax = 64 << 20
-    /// Bytes that may await the current leader's response; small, because keepalives queue behind them on a slow link.
+    /// Request bytes that may await the current leader's response; low, or a slow link would delay keepalives.
     static let forwardedUnacknowledgedBytesMax = 4 << 20
     /// Extra forwarded requests allowed for high-priority ones, and for small ones that are not part of a burst.
     static let forwardedHighPriorityReserve = 1024
@@ -182,10 +182,10 @@ package enum ReplicaLimits {
     static let revisionsPerReducedStepMin = 100
     /// The changes that a lease expiry may make per revision, if its batch cannot be split over several log entries.
     ///
-    /// With nearly `changesPerBatchMax` changes from other leases in the batch, that makes 50,000 deletions. An entry
-    /// of 16 MiB holds that many at their maximum of 300 bytes each, plus a step of compaction.
+    /// Other leases in the same batch may add nearly `changesPerBatchMax` changes, for a total of 50,000 deletions. At
+    /// up to 300 bytes each, those fit into an entry of 16 MiB together with a step of compaction.
     static let changesPerExpiryMax = 40_000
-    /// Leases with a longer TTL, in seconds, have their remaining time persisted periodically (lease checkpoints, L11).
+    /// Above this TTL in seconds, a lease's remaining time is persisted periodically (a lease checkpoint, L11).
     static let leaseCheckpointTTLMin: Int64 = 300
     /// The interval between lease checkpoints (L11).
     static let leaseCheckpointMilliseconds: UInt64 = 300_000

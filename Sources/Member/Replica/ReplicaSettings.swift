@@ -17,7 +17,7 @@ package struct ReplicaSettings: Sendable {
     package var failoverTimeoutMilliseconds: UInt64 = 0
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Reads the clocks used to timestamp revisions, on which no decision depends; if nil, no times are recorded.
+    /// Reads the clocks that timestamp revisions; no decision depends on these times, and nil records none.
     package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
@@ -33,7 +33,7 @@ package struct ReplicaSettings: Sendable {
     var appendBytesMax: Int
     /// A further limit on the size of each part of a split batch; only the simulator and tests set it.
     var partBytesMax = Int.max
-    /// How long requests that wait for a leader are kept (G8).
+    /// How long requests that wait for a leader are kept (Rules.md G8).
     package var requestTimeoutMilliseconds: UInt64
     /// Seeds election jitter and lease ids; differs between starts.
     package var seed: UInt64
@@ -41,7 +41,7 @@ package struct ReplicaSettings: Sendable {
     ///
     /// It must be unguessable, because members present it as proof that they have the cluster's data.
     package var incarnation: UInt64
-    /// This member's row for the member table, which it registers with the cluster at startup (K9).
+    /// The row that this member registers in the cluster's member table at startup (Rules.md K9).
     package var member: MemberRow
     /// Whether this is an initial member without data, which must not vote until its peers confirm the bootstrap.
     package var isUnconfirmedInitialMember: Bool

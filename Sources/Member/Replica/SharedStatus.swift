@@ -63,7 +63,7 @@ package final class SharedStatus: Sendable {
             return id == 0 ? nil : MemberID(id)
         }
         set {
-            // Count before storing, so that a thread that later sees no leader also sees that there was one.
+            // Count before storing, so that a thread that later finds no leader can tell that there has been one.
             let id = newValue?.rawValue ?? 0
             if id != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
             atomicLeader.store(id, ordering: .releasing)
@@ -145,7 +145,7 @@ package final class SharedStatus: Sendable {
     /// The term of the last applied entry; once it is the leader's own term, all earlier commits are applied.
     package var appliedTerm: Term { Term(atomicAppliedTerm.load(ordering: .relaxed)) }
 
-    /// Whether the published state is linearizable without a read index, because this leader is the sole voter (G7).
+    /// Whether this leader is the sole voter, so that reads are linearizable without a read index (Rules.md G7).
     ///
     /// No other member can acknowledge a write, and this member publishes its writes before acknowledging them.
     package var readsLocally: Bool {
@@ -290,7 +290,7 @@ package final class SharedStatus: Sendable {
         atomicPublishWaiters.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
     }
 
-    /// Returns and clears the loops that wait for the next publish; beyond 64 loops, it may include some that do not.
+    /// Takes the loops that wait for the next publish; beyond 64, loops share bits, so others may be included.
     func takePublishWaiters(_ loops: Range<Int>) -> [Int] {
         guard atomicPublishWaiters.load(ordering: .sequentiallyConsistent) != 0 else { return [] }
         let waiters = atomicPublishWaiters.exchange(0, ordering: .sequentiallyConsistent)
@@ -328,7 +328,7 @@ package final class SharedStatus: Sendable {
         atomicFailed.wrappingAdd(count, ordering: .relaxed)
     }
 
-    /// The number of leases on this member.
+    /// The number of leases when this member last proposed a batch; 0 if it has not led since startup.
     package var leases: Int {
         get { atomicLeases.load(ordering: .relaxed) }
         set { atomicLeases.store(newValue, ordering: .relaxed) }
@@ -357,7 +357,7 @@ package final class SharedStatus: Sendable {
         Int64(atomicPages.load(ordering: .relaxed) >> 32) * Self.pageBytes
     }
 
-    /// The bytes of the database that hold data, which count against the quota (S4).
+    /// The bytes of the database that hold data, which count against the quota (Rules.md S4).
     package var bytesInUse: Int64 {
         Int64(atomicPages.load(ordering: .relaxed) & 0xffff_ffff) * Self.pageBytes
     }

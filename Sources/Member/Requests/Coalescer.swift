@@ -1,7 +1,7 @@
 // Coalescer.swift: decides when requests are coalesced into one message, and how long they may wait for that.
 // Belongs here: the rule. Never here: what is sent (Replica+Reads.swift).
 // Why: sending one peer message costs as much as twenty of the requests in it. Clients that get a response are about to
-// send their next requests. Sending each as soon as it arrives would split them into ever smaller groups.
+// send their next requests. Sending each request as soon as it arrives would make the groups ever smaller.
 
 /// Decides whether requests should wait for others that are about to arrive.
 ///

@@ -40,7 +40,7 @@ struct ForwardTable {
         /// Set once the leader's response may never come: the error for the client, and when it is due.
         var pendingFailure: (error: EtcdError, due: Tick)?
 
-        /// The bytes charged to the window; 0 after a bypass, so that light requests cannot starve large ones.
+        /// The bytes charged to the window; 0 if `bypassesWindow`, so that light requests cannot starve large ones.
         var windowBytes: Int { bypassesWindow ? 0 : request.cost }
 
         /// When the client gets `pendingFailure`; a traceable request waits until it expires.
@@ -261,7 +261,7 @@ struct ForwardTable {
             if ServerBug.answerDropped.isPlanted, response.sequence % 50 == 0 { return nil }
         #endif
         if request.isFence {
-            // Keep the pending fence: if each newer one replaced it, a lagging member might never reach its index.
+            // Keep the oldest pending fence: a lagging member might never catch up with the index of the newest one.
             if fence == nil, case .message = response.content {
                 fence = (response.sequence, request.sent.term, response.index)
             }
@@ -300,7 +300,7 @@ struct ForwardTable {
         update { if $0.leader == member { $0.pendingFailure = (.timeoutConnectionLost, now) } }
     }
 
-    /// Returns whether lost requests of `term` call for a fence now; if so, no further fence is due before `end`.
+    /// Returns whether to send a fence now for lost requests of `term`; if so, no further fence is due before `end`.
     mutating func beginFence(in term: Term, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFenceAt,
             sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
@@ -320,7 +320,7 @@ struct ForwardTable {
 
     /// Records that the log will not show the outcome of the matching requests.
     mutating func markUntraceable(where isLost: (ReplicaRequest) -> Bool) {
-        // A fast path: if the leader runs an older release, nothing is traceable and this is called for every entry.
+        // A fast path for a leader of an older release: nothing is traceable then, yet this is called for every entry.
         guard traceableCount > 0 else { return }
         update { if isLost($0.request) { $0.isTraceable = false } }
     }

@@ -45,7 +45,7 @@ package struct ReplicaRequest: Sendable {
     let principal: Principal
     /// When the request times out; from then on, it may be dropped from the queue.
     package var expires = Tick(milliseconds: .max)
-    /// Whether few other requests of its client connection are waiting, so it may use reserved queue capacity.
+    /// Whether its client connection has few other requests waiting; if so, the request may use the queue's reserve.
     package var isLightlyLoaded = false
     /// Whether many earlier requests of its connection were waiting when it arrived.
     package var isBurst = false
@@ -90,16 +90,16 @@ package struct ReplicaRequest: Sendable {
         case leaseTimeToLive(LeaseTimeToLiveRequest)
         case leaseLeases
         case alarm(AlarmRequest)
-        /// Transfers leadership to the given member; only the leader accepts this request (M9).
+        /// Transfers leadership to the given member; only the leader accepts this request (Rules.md M9).
         case moveLeader(to: MemberID)
-        /// Adds a member; the nonce gives different ids to members that are added with the same URLs (G17, G18).
+        /// Adds a member; the nonce gives different ids to members added with the same URLs (Rules.md G17, G18).
         case memberAdd(MemberAddRequest, nonce: UInt64)
         case memberRemove(MemberRemoveRequest)
         case memberUpdate(MemberUpdateRequest)
         case memberPromote(MemberPromoteRequest)
-        /// Publishes the name and client URLs of a member that has started (K9).
+        /// Publishes the name and client URLs of a member that has started (Rules.md K9).
         case publishMember(PublishMemberRequest)
-        /// Replaces a member that lost its disk with a member that has a new id.
+        /// Gives a new id to a member that lost its disk, and removes the old id.
         case memberReplace(MemberReplaceRequest, nonce: UInt64)
         /// Sets the desired cluster size.
         case declareMembers(DeclareMembersRequest)
@@ -115,7 +115,7 @@ package struct ReplicaRequest: Sendable {
         case archive(ArchiveRequest)
         /// Starts online defragmentation if this member leads; no caller waits for it to finish.
         case defragment
-        /// Asks to be notified when reads that began before this request may be served from local state (G7).
+        /// Asks for a notification once the local state may serve the reads begun before this request (Rules.md G7).
         case readIndex
         /// Reports that an event loop now has watches (true) or has none left (false).
         case subscribe(Bool)

@@ -1,7 +1,7 @@
 // SlowBatchPause.swift: the short period after a slow batch in which the leader executes only light requests.
 // Belongs here: when that period begins and ends. Never here: which requests are light (RequestQueue.swift).
-// Why: a request may block the replica for a second. Without the pause, a small write could wait for three in a row:
-// one before it is read from the socket, one that is ahead of it in the queue, and one that delays its commit.
+// Why: a slow request may block the replica for a second. Without the pause, a small write could wait for three of
+// them: one before the write is read from the socket, one ahead of it in the queue, and one that delays its commit.
 
 /// Delays the next ordinary batch until the light requests that arrived during a slow one have their responses.
 ///

@@ -7,9 +7,9 @@ package enum StoreFinding: CaseIterable, Sendable {
     case none
     /// An identity and a log.
     case member
-    /// A store, and a marker which records a peer's evidence that the store does not match the running cluster.
+    /// A store, and a marker left when a peer showed that the store does not match the running cluster.
     case superseded
-    /// Like `superseded`, but the store was migrated, so the peer may be the outdated side after a rollback or restore.
+    /// Like `superseded`, but for a migrated store: after a rollback or restore, the peer may be the outdated one.
     case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused
@@ -62,7 +62,7 @@ package enum PeerFinding: CaseIterable, Sendable {
     case started
     /// This member's id was removed.
     case removed
-    /// A peer that waits to migrate has etcd data which shows that this member has started before.
+    /// A peer is waiting to migrate, and its etcd data shows that this member has started before.
     case migrating
     /// The peers run a cluster that the flags do not describe.
     case otherCluster

@@ -63,7 +63,7 @@ struct AlarmRegistry {
     /// Raises NOSPACE for this member and records the cause, replacing a former leader's alarm with the same cause.
     mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
         try clearNoSpace(cause)
-        // If this member's alarm exists without a cause, an operator raised it. Record none, so that it stays raised.
+        // An existing alarm without a cause is an operator's. Record no cause then, or it would clear automatically.
         let row = AlarmRow(member: ownID.rawValue, kind: AlarmType.noSpace.rawValue)
         if rows.contains(row) {
             guard try !causes(of: ownID).isEmpty else { return }

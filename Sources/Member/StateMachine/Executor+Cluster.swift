@@ -66,8 +66,8 @@ extension Executor {
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
         var row = try member(request.id)
         guard row.isLearner else { throw .refused(.memberNotLearner) }
-        // A member must publish its client URLs before it may vote. `BootstrapPlan` takes a member without client URLs
-        // for one that never started, and would let a voter that lost its disk start again under its old id.
+        // A member must publish its client URLs before it may vote. Without them, `BootstrapPlan` assumes that it never
+        // started, and would let it start again under its old id after losing its disk.
         guard clusterView().isCaughtUp(row.member), !row.clientURLs.isEmpty else {
             throw .refused(.learnerNotReady)
         }
@@ -88,7 +88,7 @@ extension Executor {
         return []
     }
 
-    /// Atomically replaces a member that lost its disk with a member that has a new id.
+    /// Atomically removes a member that lost its disk, and adds it again under a new id.
     ///
     /// The new member starts as a learner, so that the quorum never counts a member without data. If the old member was
     /// a voter, the new member is promoted once it has caught up.

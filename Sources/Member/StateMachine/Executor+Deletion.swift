@@ -92,7 +92,7 @@ extension Executor {
         responseBytesSoFar: Int
     ) throws(RequestFailure) {
         // All other writes wait for this check, so try counting first, which is several times faster than scanning.
-        // Skip that for long keys: they reach the byte limit early, and only a scan can stop there.
+        // Do not count long keys: they reach the byte limit before the key limit, and only a scan can stop there.
         if !chunk.hasLongKeys, keysMax > ReplicaLimits.changesPerBatchMax,
             try hasMoreKeys(than: keysMax, in: request.bounds)
         {

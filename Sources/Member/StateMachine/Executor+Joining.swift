@@ -8,8 +8,8 @@ internal import Storage
 extension Executor {
     /// Assigns an id to a member without data.
     ///
-    /// If an existing member has the same peer URLs, the joiner is that member without its data. It gets a new id, and
-    /// the old id never votes again. Any other joiner becomes a learner, which the leader promotes when needed.
+    /// If an existing member has the same peer URLs, the joiner is that member and has lost its data. It gets a new id,
+    /// and the old id never votes again. Any other joiner becomes a learner, which the leader promotes when needed.
     func joinMember(
         _ request: MemberReplaceRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {

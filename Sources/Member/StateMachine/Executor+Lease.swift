@@ -160,7 +160,7 @@ extension Executor {
             return
         }
         // Round up, so that a just-renewed lease is stored with its full TTL and its next renewals need no log entry.
-        // Cap at the TTL, or the grace periods that new leaders add would accumulate.
+        // Cap at the TTL: each new leader extends deadlines by a grace period, and those would otherwise accumulate.
         let seconds = Int64((lease.deadline.since(now) + 999) / 1000)
         let remaining = min(max(seconds, 1), lease.timeToLive)
         try storing { () throws(StorageError) in

@@ -29,7 +29,7 @@ extension Executor {
         Int64(256 + request.key.count + request.value.count)
     }
 
-    /// Refuses a write while an alarm is raised (M4), or if it would not fit, in which case it raises NOSPACE (M3).
+    /// Refuses a write while an alarm is raised (M4); also refuses one that would not fit, and raises NOSPACE (M3).
     func admit(cost: Int64) throws(RequestFailure) {
         try refuseIfCorrupt()
         guard !isOutOfSpace else { throw .refused(.noSpace) }
