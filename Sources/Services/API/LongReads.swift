@@ -143,9 +143,9 @@ package final class LongReads {
         }
     }
 
-    /// Unpins a response that is being sent in parts; it then finds its rows by revision in the newest state.
+    /// Frees the reader of a response that is sent in parts; the remaining rows are then read from the newest state.
     ///
-    /// A row is missing there only if its key has changed since and a compaction has removed the old version.
+    /// Rows are found by revision, so one is missing only if its key has changed and the old version is compacted.
     private func releaseReader(_ read: LongRead) {
         guard case .parts(let operation, let reader?) = read.phase else { return }
         read.phase = .parts(operation, nil)
@@ -184,7 +184,7 @@ package final class LongReads {
         read.phase = .hash(operation, reader)
     }
 
-    /// The error for a revision that is compacted or in the future; nil if the revision can be read (R8).
+    /// The error for a revision that is compacted or in the future; nil if the revision can be read (Rules.md R8).
     static func refusal(_ revision: Int64, _ state: StoreView) -> EtcdError? {
         guard revision > 0 else { return nil }
         if revision > state.revision { return .futureRevision }
@@ -232,7 +232,7 @@ package final class LongReads {
 
     /// Whether a running scan keeps more old page versions in memory than a snapshot may.
     ///
-    /// Pages that await a checkpoint do not count, because they would stay in memory without this scan.
+    /// Pages that await a checkpoint do not count, because they would stay in memory even without this scan.
     private func pinsTooMuchMemory(_ read: LongRead) -> Bool {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader):
@@ -454,7 +454,7 @@ package final class LongReads {
         .resourceExhausted,
         "the read took too long for the database's write rate: read less at a time, or retry later")
 
-    /// A read that has run for less than this is never canceled for the memory that it pins.
+    /// A read that has run for less than this time is never canceled for pinning too much memory.
     private static let shortReadMilliseconds: UInt64 = 500
 
     /// Unsent bytes of a call above which no more parts are produced.

@@ -43,7 +43,7 @@ package final class LoopContext {
         self.queries = queries
     }
 
-    /// A response header for a revision (G4).
+    /// A response header for a revision (Rules.md G4).
     func header(revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
@@ -72,7 +72,7 @@ package struct RouterLimits: Sendable {
     package var requestBytesMax: Int
     /// `--max-txn-ops`.
     package var operationsMax: Int
-    /// How long a request may wait for the replica (G8), in milliseconds.
+    /// How long a request may wait for the replica (Rules.md G8), in milliseconds.
     package var requestTimeoutMilliseconds: UInt64
     /// `--election-timeout`.
     package var electionTimeoutMilliseconds: UInt64
@@ -132,9 +132,9 @@ package struct RouterLimits: Sendable {
         keepAlivesMax = budget.keepAlivesMax(loops: loops)
     }
 
-    /// The maximum encoded size of a request message (G12).
+    /// The maximum encoded size of a request message (Rules.md G12).
     package var receiveMessageBytesMax: Int { requestBytesMax + 524_288 }
 
-    /// The bytes that etcd adds to a request (proposal ID and field tags) before it checks the size limit (G12).
+    /// The bytes that etcd adds to a request (proposal ID, field tags) before it checks the size limit (Rules.md G12).
     static let proposalOverheadBytes = 21
 }

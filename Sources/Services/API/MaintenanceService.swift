@@ -84,7 +84,7 @@ final class MaintenanceService {
         }
     }
 
-    /// Responds with a hash of all pages, so it covers the whole database file, not just the keys (M7).
+    /// Responds with a hash of all pages, so it covers the whole database file, not just the keys (Rules.md M7).
     private func hash(_ call: any ServiceCall) throws(CallFailure) {
         let hash = context.status.databaseHash
         try auth.check(.hash, call)
@@ -112,14 +112,14 @@ final class MaintenanceService {
         }
     }
 
-    /// Asks the leader to defragment the database for all members, and responds without waiting for that (M5).
+    /// Asks the leader to defragment all members' databases, and responds without waiting (Rules.md M5).
     private func defragment(_ call: any ServiceCall) {
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .defragment, byteCount: 0))
         replicaClient.complete(call, [])
     }
 
-    /// Transfers leadership, and responds once the target is the leader (M9).
+    /// Transfers leadership, and responds once the target is the leader (Rules.md M9).
     private func moveLeader(
         _ call: any ServiceCall, _ request: MoveLeaderRequest
     ) throws(CallFailure) {
@@ -129,7 +129,7 @@ final class MaintenanceService {
         try replicaClient.submit(call, .moveLeader(to: MemberID(request.targetID)), 0)
     }
 
-    /// Refuses every downgrade target, because etcd cannot read Martlet's data (M10).
+    /// Refuses every downgrade target, because etcd cannot read Martlet's data (Rules.md M10).
     private func downgrade(
         _ call: any ServiceCall, _ request: DowngradeRequest
     ) throws(CallFailure) {

@@ -33,8 +33,8 @@ final class ReadPacer {
 
     /// Runs a read immediately; returns false, without running it, if other connections must be served first.
     ///
-    /// Reads are postponed after twice `stepMilliseconds` of work. The step that resets the counter is scheduled at
-    /// half of that, so under ordinary load it runs in time and no read is postponed.
+    /// Reads are postponed once `busyMilliseconds` reaches twice `stepMilliseconds`. The step that resets the counter
+    /// is scheduled at half that limit, so under ordinary load it runs in time and no read is postponed.
     @inline(__always)
     func runNow<Failure: Error>(_ read: () throws(Failure) -> Void) throws(Failure) -> Bool {
         guard busyMilliseconds < 2 * Self.stepMilliseconds else { return false }

@@ -68,7 +68,7 @@ final class ReadTxns {
     /// The fixed cost of a transaction, in the unit by which `KeyReader.work` measures the effort of reading.
     private static let workMin = 1_000
 
-    /// Runs a read-only transaction on local state (T4); returns its cost in units of `KeyReader.work`.
+    /// Runs a read-only transaction on local state (Rules.md T4); returns its cost in units of `KeyReader.work`.
     private func read(
         _ call: any ServiceCall, _ request: TxnRequest
     ) throws(CallFailure) -> Int {

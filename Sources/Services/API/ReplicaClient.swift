@@ -10,7 +10,7 @@ internal import Member
 package final class ReplicaClient {
     private let context: LoopContext
     private let auth: LoopAuth
-    /// Releases the work of each call that the server fails; the transport reports only cancellations by clients.
+    /// Releases a call's work when the server ends the call; the transport reports only cancellations by clients.
     var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
     private var table: CallTable
     private var reads: ReadBatcher
@@ -167,8 +167,8 @@ package final class ReplicaClient {
 
     /// Refuses a request while this member is stalled, which means that it cannot catch up with the committed log.
     ///
-    /// The leader would execute the request, but this member responds only after applying the result. Keepalives are
-    /// exempt because they need nothing applied, and so are cleanups of canceled locks, whose response no one awaits.
+    /// The leader would execute the request, but this member could not apply the result, and so could not respond.
+    /// Keepalives are exempt because they need nothing applied; so are cleanups of canceled locks, which no one awaits.
     private func refuseIfStalled(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
@@ -201,7 +201,7 @@ package final class ReplicaClient {
 
     // MARK: linearizable reads
 
-    /// Runs `read` when the published state is known to include every write acknowledged before now (G7).
+    /// Runs `read` when the published state is known to include every write acknowledged before now (Rules.md G7).
     package func whenLinearizable(
         _ call: any ServiceCall, _ read: @escaping () throws(CallFailure) -> Void
     ) throws(CallFailure) {
@@ -319,7 +319,7 @@ package final class ReplicaClient {
         }
     }
 
-    // As in etcd, the error depends on whether there is a leader (G8). Go's client retries even writes after a
+    // As in etcd, the error depends on whether there is a leader (Rules.md G8). Go's client retries even writes after a
     // server-side DeadlineExceeded. That code is therefore used only if there has been no leader since the request was
     // submitted, so that the request cannot have been executed.
     private func timeoutError(_ purpose: CallTable.Purpose, _ leaderlessPeriod: Int?) -> EtcdError {

@@ -93,7 +93,7 @@ extension RequestRouter {
             guard method == .watch else { throw CallFailure(.invalidAuthToken) }
             caller = nil
         case .pending:
-            // On a stalled member the wait below fails with "no leader", after which clients abandon their watches.
+            // If this member cannot catch up, the wait below fails with "no leader", and clients drop their watches.
             if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
@@ -109,7 +109,7 @@ extension RequestRouter {
     }
 
     // Identifies the caller. A watch stream with a bad token counts as anonymous instead of failing: the stream stays
-    // open, and each watch on it is refused in a watch response (W20).
+    // open, and each watch on it is refused in a watch response (Rules.md W20).
     private func authenticate(
         of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) -> LoopAuth.Authentication {

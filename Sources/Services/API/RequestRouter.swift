@@ -72,7 +72,7 @@ package final class RequestRouter {
 
     /// Registers a new call.
     ///
-    /// - Parameter needsLeader: the client sent `hasleader: true` (G9).
+    /// - Parameter needsLeader: the client sent `hasleader: true` (Rules.md G9).
     package func start(_ call: any ServiceCall, _ method: Method, needsLeader: Bool = false) {
         if needsLeader {
             guard leaderWatch.hasOrExpectsLeader(for: method) else {
@@ -117,7 +117,7 @@ package final class RequestRouter {
         try table[method].receive(call, method, message)
     }
 
-    /// A learner serves only status, snapshots and local reads (K8).
+    /// A learner serves only status, snapshots and local reads (Rules.md K8).
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
         switch method {
         // Health checks are deliberately not listed here, so that load balancers exclude learners.

@@ -94,7 +94,7 @@ final class AuthService {
         try readAuth(call, .roleGet) { [context] (state, caller) throws(EtcdError) in
             if state.isEnabled { try state.checkRoot(caller, orHasRole: name) }
             guard let role = state.role(name) else { throw .roleNotFound }
-            // The permissions of the role "root" are implicit, not stored.
+            // The role "root" stores no permissions, so report its implicit one: read and write access to all keys.
             let permissions =
                 name == AuthState.root
                 ? [.with { ($0.kind, $0.rangeEnd) = (2, [0]) }]

@@ -21,7 +21,7 @@ package struct AuthSettings: Sendable {
     package var tokenTTLSeconds: UInt64
     /// The cost factor for newly set passwords.
     package var bcryptCost: Int
-    /// Whether the common name of a verified client certificate is a user's name (A13).
+    /// Whether the common name of a verified client certificate is a user's name (Rules.md A13).
     package var trustsCertificates: Bool
     /// Methods that this member allows without authentication, even though they normally require it.
     package var anonymousMethods: [Method] = []

@@ -3,7 +3,7 @@
 // validating tokens (LoopAuth.swift). Source: Rules.md A3, A4, A14.
 //
 //   wait for a read index --> verify the password --> commit a login (simple token) or sign a JWT --> respond
-// A recently verified password is cached. Any other is hashed on another thread, once for all calls that sent it.
+// Recently verified passwords are cached. Any other is hashed on another thread, once for all calls that sent it.
 //
 // Avoid refusing logins: Go's client logs in for each stream that it opens, and a refusal can close its watches.
 

@@ -84,7 +84,7 @@ extension AuthState {
         case .nothing: return
         case .user, .alarm, .keys: _ = try checkUser(caller)
         case .root: try checkRoot(caller)
-        // Only require a caller here. The handler checks that a non-root caller asks about its own user or role (A9).
+        // The handler checks that a non-root caller asks only about its own user or role (Rules.md A9).
         case .rootOrOwn: guard caller != nil else { throw .userNameEmpty }
         }
     }

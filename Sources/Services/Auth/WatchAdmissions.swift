@@ -34,7 +34,7 @@ final class WatchAdmissions {
 
     /// Requests a read index for the unconfirmed watches, unless a request is in flight.
     ///
-    /// If the request fails they stay unconfirmed until the next call of this function.
+    /// If the request fails, the watches stay unconfirmed until the next call of this function.
     ///
     /// - Parameter review: checks the unconfirmed watches; called once the read index is applied.
     func confirm(after review: @escaping () -> Void) {

@@ -71,7 +71,7 @@ final class CoordinationService {
         queue.begin()
     }
 
-    /// Updates a leader's value if it is still the leader (X5).
+    /// Updates a leader's value if it is still the leader (Rules.md X5).
     private func proclaim(
         _ call: any ServiceCall, _ request: ProclaimRequest
     ) throws(CallFailure) {

@@ -45,7 +45,7 @@ package final class KeyQueue {
     private var isFinished = false
 
     /// - Parameters:
-    ///   - lease: the caller's lease; 0 makes the server grant one (X2).
+    ///   - lease: the caller's lease; 0 makes the server grant one (Rules.md X2).
     ///   - value: a candidate's value, which replaces that of an existing key; nil for a lock.
     ///   - expiredMessage: the error text if the caller's key is deleted while it waits.
     ///   - onAcquired: called once, when the caller's key is the oldest.
@@ -78,7 +78,7 @@ package final class KeyQueue {
         }
     }
 
-    /// The TTL of a lease that the server grants; such a lease is never renewed (X2).
+    /// The TTL of a lease that the server grants; such a lease is never renewed (Rules.md X2).
     private static let leaseSeconds: Int64 = 60
 
     // MARK: entering
@@ -97,7 +97,7 @@ package final class KeyQueue {
             $0.failure = [.range(own), oldest]
         }
         if let value {
-            // Update an existing key's value in the same transaction, or observers could see the old one first (X4).
+            // Update an existing value in this transaction, or observers could see the old value first (Rules.md X4).
             let isSame = Compare.with {
                 ($0.target, $0.key, $0.operand) = (.value, key, .value(value))
             }
@@ -206,7 +206,7 @@ package final class KeyQueue {
                 acquireHeader: acquireHeader))
     }
 
-    /// Leaves the queue and fails the call; the status is Unknown with the original text, as in etcd (X3).
+    /// Leaves the queue and fails the call; the status is Unknown with the original text, as in etcd (Rules.md X3).
     private func fail(_ status: RPCStatus) {
         guard !isFinished else { return }
         isFinished = true
@@ -225,7 +225,7 @@ package final class KeyQueue {
 
     /// Deletes the caller's key; if every attempt fails, the key lasts as long as its lease.
     ///
-    /// If the client supplied the lease, the oldest key is not deleted, because another call with that lease may
+    /// If the client supplied the lease and the key is the oldest, the key is kept: another call with that lease may
     /// already hold the lock. The deletion runs as `user`, because the caller's token may have expired.
     private func leave(attempt: UInt64 = 1) {
         guard createRevision != 0 else { return }
@@ -254,7 +254,7 @@ package final class KeyQueue {
         }
     }
 
-    /// The deletion can fail during a Raft election or under overload; it is conditional, so retrying is safe.
+    /// A deletion can fail during a Raft election or under overload; retrying is safe, because it checks the revision.
     private static let leaveAttemptsMax: UInt64 = 8
 
     // MARK: requests

@@ -41,7 +41,7 @@ extension LoopContext {
         return MemoryCharge(bytes, to: memory.shared, isLongLived: true)
     }
 
-    /// Whether metrics or a status report fit in memory; they have priority over reads, to help diagnose a shortage.
+    /// Whether metrics or a status report fit in memory; both have priority over reads, to help diagnose a shortage.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
         memory.shared.record(.requestRefused, client: client)

@@ -76,7 +76,7 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
         let call = callV2(client) { (result: Result<V2Response, RPCStatus>) in
-            // A leader on a release without API v2 takes the command for a lease revocation, and so returns this error.
+            // A leader too old for API v2 mistakes the command for a lease revocation, and reports "lease not found".
             let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
             completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }

@@ -24,7 +24,7 @@ package final class V2Logins {
     private var tokens: [[UInt8]: String] = [:]
     /// The auth revision at which `tokens` were issued.
     ///
-    /// They are dropped when the revision changes, or an old password would keep working through its cached JWT.
+    /// The tokens are dropped when the revision changes, or an old password would keep working through its cached JWT.
     private var revision: UInt64 = 0
 
     private static let tokensMax = 1000

@@ -19,7 +19,7 @@ package final class V2Ticker {
     private var persistedTime: (time: Int64, seen: Tick)?
 
     private static let intervalMilliseconds: UInt64 = 500
-    /// Followers send the command too, after this extra delay, because the leader may not serve API v2 itself.
+    /// The extra delay after which followers send the command too, because the leader may not serve API v2 itself.
     private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
     /// - Parameter reportLeader: called on each poll with the leader's ID, or nil if there is no leader.

@@ -105,7 +105,7 @@ final class CatchUpStep {
                 if watchers.contains(where: { $0.nextRevision < current }) {
                     return endBeforeCurrentRevision()
                 }
-                // Only removed watches matched the earlier revisions, so go on: stopping would advance no watch.
+                // The watches that matched earlier revisions have left the step, so stopping here would advance none.
                 matchedRevisionCount = 1
             }
             try offer(cursor, reader)
@@ -133,7 +133,7 @@ final class CatchUpStep {
         watchers.removeAll { $0.isCanceled }
     }
 
-    /// Restricts the step to the watches in `waiting`, which have yet to be sent its events.
+    /// Restricts the step to the watches in `waiting`, which have not received its events yet.
     func keep(for waiting: [Watcher]) {
         watchers = waiting
         recipients = []
@@ -256,7 +256,7 @@ final class CatchUpStep {
 }
 
 extension EncodedEvent {
-    /// Encodes the change under a cursor with its previous value, unless that is compacted.
+    /// Encodes the change at the cursor, and includes the key's previous value unless that value is compacted.
     static func make(
         _ cursor: ChangeCursor, _ record: KeyRecord, value new: UnsafeRawBufferPointer,
         previousFrom reader: KeyReader

@@ -91,7 +91,7 @@ extension WatchHub {
             let overtaken = step.watchers.filter { !$0.isCanceled && $0.nextRevision < compacted }
             for watcher in step.watchers { watcher.pending = [] }
             end(overtaken) { watcher in
-                // As in etcd (W6), the response has only the revision to resume from: no reason, no header revision.
+                // As in etcd (Rules.md W6), send only the revision to resume from: no reason, no header revision.
                 var head = WatchResponseHead(header: header(0), watchID: watcher.id)
                 head.compactRevision = compacted
                 return head

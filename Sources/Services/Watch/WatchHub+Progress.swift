@@ -7,7 +7,7 @@ internal import Member
 internal import Storage
 
 extension WatchHub {
-    /// Responds to a progress request once all watches of the stream have reached the newest revision (W15, W16).
+    /// Responds to a progress request once all the stream's watches reach the newest revision (Rules.md W15, W16).
     ///
     /// etcd responds at once if the watches have caught up, and otherwise never. Here the request waits instead: even a
     /// new watch lags until this loop receives the newest events, and the client might not ask again. Kubernetes

@@ -95,7 +95,7 @@ extension WatchHub {
         end(watcher, head)
     }
 
-    /// Sends events in one response, or in fragments where the watch asked for them (W12).
+    /// Sends events in one response, or in fragments where the watch asked for them (Rules.md W12).
     func send(
         _ events: [EncodedEvent], at revision: Int64, to watcher: Watcher
     ) {
@@ -128,7 +128,7 @@ extension WatchHub {
         let wasBelowMinimum = turnBytes <= limits.turnBytesMin
         turnBytes += max(byteCount, WatchLimits.responseBytesMin)
         unreadBytes += byteCount
-        // Reset `turnBytes` only after it crosses `turnBytesMin`, so that most turns need not schedule a reset.
+        // Schedule a reset of `turnBytes` only when it crosses `turnBytesMin`, so that most turns need no reset.
         guard wasBelowMinimum, turnBytes > limits.turnBytesMin else { return }
         // `step` runs after the loop has polled its connections; a task from `later` could run before that.
         environment.step { [self] in turnBytes = 0 }
@@ -174,7 +174,7 @@ private struct BatchEncoder {
 
     /// Replaces the contents of `fields` with the events at `eventIndexes`, which all belong to one revision.
     ///
-    /// - Returns: false if the watch has to read them from the store itself.
+    /// - Returns: false if a previous value is unavailable, so that the watch has to read the events from the store.
     mutating func encode(
         _ eventIndexes: ArraySlice<Int32>, withPrevious: Bool, into fields: inout [EncodedEvent]
     ) -> Bool {
@@ -262,7 +262,7 @@ extension ChangeEvent {
 }
 
 extension EncodedEvent {
-    /// Encodes a change as an event; a deletion carries only the key and revision (W8).
+    /// Encodes a change as an event; a deletion carries only the key and revision (Rules.md W8).
     static func make(
         key: UnsafeRawBufferPointer, record: KeyRecord, value: UnsafeRawBufferPointer,
         previous: KeyValueView?

@@ -26,9 +26,9 @@ package final class WatchHub {
     let environment: any LoopEnvironment
     let loop: Int32
     let memory: MemoryAccount
-    /// A larger response is split into fragments for watches that set `fragment` (W12).
+    /// A larger response is split into fragments for watches that set `fragment` (Rules.md W12).
     let fragmentBytesMax: Int
-    /// The interval of progress notifications for idle watches that set `progress_notify` (W14).
+    /// The interval of progress notifications for idle watches that set `progress_notify` (Rules.md W14).
     let progressMilliseconds: UInt64
     var limits = WatchLoopLimits()
 
@@ -43,7 +43,7 @@ package final class WatchHub {
     var watchesPerStep = WatchLimits.catchUpWatchesMin
     /// How many changes may still be read by steps in queue order, which start at the longest-waiting watch.
     ///
-    /// Other steps start at the watch furthest behind; if all did, that watch could starve the rest.
+    /// Normal steps start at the watch furthest behind. If every step did so, that watch could starve the rest.
     var queueOrderBudget = 0
     /// The total number of changes that catch-up steps have read.
     var changesRead = 0
@@ -96,7 +96,7 @@ package final class WatchHub {
     /// Creates a watch, or sends the client the reason for refusing it.
     ///
     /// - Parameters:
-    ///   - refusal: the authorization error, if any (W20).
+    ///   - refusal: the authorization error, if any (Rules.md W20).
     ///   - admission: the number under which `WatchAdmissions` rechecks the watch's authorization; 0 for none.
     func create(
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
@@ -155,7 +155,7 @@ package final class WatchHub {
         }
     }
 
-    // A refused watch is reported as created and canceled in one response, with ID -1 (W2, W3, W7).
+    // A refused watch is reported as created and canceled in one response, with ID -1 (Rules.md W2, W3, W7).
     private func refuse(_ stream: WatchStream, _ reason: String, _ state: StoreView) {
         var head = WatchResponseHead(header: header(state.revision), watchID: -1)
         head.created = true
@@ -164,7 +164,7 @@ package final class WatchHub {
         send(head, to: stream)
     }
 
-    /// Cancels a watch at the client's request; an unknown ID gets no response (W13).
+    /// Cancels a watch at the client's request; an unknown ID gets no response (Rules.md W13).
     func cancel(_ id: Int64, on stream: WatchStream) throws(StorageError) {
         guard let watcher = stream.watcher(id) else { return }
         end(watcher, WatchResponseHead(header: header(try store.state().revision), watchID: id))
@@ -246,7 +246,7 @@ package final class WatchHub {
         return touched
     }
 
-    /// Handles events up to `revision` that were not delivered: all live watches fall behind to read them.
+    /// Makes all live watches fall behind, because the replica did not deliver the events up to `revision`.
     func skipped(through revision: Int64) {
         guard let previous = delivered, revision > previous else { return }
         delivered = revision

@@ -4,7 +4,7 @@
 
 internal import Etcd
 
-/// The key range of a watch, which owns a copy of its bounds (W3).
+/// The key range of a watch, which owns a copy of its bounds (Rules.md W3).
 struct WatchRange: Hashable, Sendable {
     enum End: Hashable, Sendable {
         case single

@@ -4,12 +4,12 @@
 // that many watches share. A revision too large for a step is streamed to each watch in parts.
 
 enum WatchLimits {
-    /// The unsent bytes of a stream above which its watches fall behind and read their events later (W19).
+    /// The unsent bytes of a stream above which its watches fall behind and read their events later (Rules.md W19).
     ///
     /// Must be at least the transport's high-water mark. The transport reports that a stream has drained only after the
     /// stream exceeded that mark, and without the report the watches would never resume.
     static let streamBufferedBytesMax = 1 << 20
-    /// The maximum number of revisions with events in one catch-up step, and so in one response, as in etcd (W10).
+    /// The maximum revisions with events in one catch-up step, and so in one response, as in etcd (Rules.md W10).
     static let catchUpRevisionsMax = 1000
     /// The event bytes of one step, summed over all watches; only the last revision may exceed the limit.
     static let catchUpBytesMax = 1 << 20
@@ -26,9 +26,9 @@ enum WatchLimits {
     static let catchUpWatchesMax = 4096
     /// The lower bound of `WatchHub.watchesPerStep`.
     static let catchUpWatchesMin = 256
-    /// The event bytes that a step may keep for slow clients; a larger step drops their events and reads them again.
+    /// The event bytes that a step may keep for slow clients; above this, their events are dropped and read again.
     static let catchUpKeptBytesMax = 16 << 20
-    /// Normal steps must read this many changes to let steps that start at the longest-waiting watch read one.
+    /// For this many changes that normal steps read, steps that start at the longest-waiting watch may read one.
     static let catchUpReadsPerQueueOrderRead = 4
     /// The delay before an event loop retries a subscription to events that the replica has refused.
     static let subscribeRetryMilliseconds: UInt64 = 20

@@ -51,7 +51,7 @@ final class WatchService {
 
     /// The authorization error for a watch; nil if the watch is allowed.
     ///
-    /// The check and the watch both use `request.range`, so they cannot interpret the range differently (W22).
+    /// The check and the watch both use `request.range`, so they cannot interpret the range differently (Rules.md W22).
     private func refusal(_ call: any ServiceCall, _ request: WatchCreateRequest) -> RPCStatus? {
         #if SIMULATION
             if ServerBug.watchOfUsersRefused.isPlanted, call.credentials.token != nil {
@@ -105,7 +105,7 @@ final class WatchService {
     private static let stalePermissions = RPCStatus(
         .unavailable, "the watch was authorized by permissions that have changed: create it again")
 
-    /// Finishes a half-closed stream whose last watch was canceled; all other streams stay open (W17).
+    /// Finishes a half-closed stream whose last watch was canceled; all other streams stay open (Rules.md W17).
     ///
     /// etcd leaves such a stream open. But the Java client jetcd uses one stream per watch, and only half-closes it
     /// when done, so unused streams would fill the connection. The stream ends with an error, which jetcd ignores at

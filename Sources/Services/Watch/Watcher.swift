@@ -23,7 +23,7 @@ final class Watcher {
     /// Whether the watch receives events as they are published, rather than from the store.
     var isLive = false
     var isCanceled = false
-    /// Whether events were sent since the last progress interval (W14).
+    /// Whether events were sent since the last progress interval (Rules.md W14).
     var hasRecentEvents = false
     /// The watch's position among the watches of the same range; maintained by `WatchIndex`.
     var indexPosition = 0
@@ -57,7 +57,7 @@ final class Watcher {
         self.nextRevision = nextRevision
     }
 
-    /// Whether the filters let a change pass (W9).
+    /// Whether the filters let a change pass (Rules.md W9).
     func wants(isDelete: Bool) -> Bool {
         #if SIMULATION
             if ServerBug.watchFilterIgnored.isPlanted { return true }
@@ -113,7 +113,7 @@ package final class WatchStream {
         return position < watchers.count && watchers[position].id == id ? watchers[position] : nil
     }
 
-    /// The requested ID, or the next free ID if `requested` is 0 (W2); nil if the requested ID is in use.
+    /// The requested ID, or the next free ID if `requested` is 0 (Rules.md W2); nil if the requested ID is in use.
     func takeID(requested: Int64) -> Int64? {
         if requested != 0 { return watcher(requested) == nil ? requested : nil }
         while watcher(nextID) != nil { nextID += 1 }
@@ -149,7 +149,7 @@ package final class WatchStream {
 }
 
 extension WatchCreateRequest {
-    /// The watched range; an empty key stands for "\0" (W3), and `range_end` means the same as in other requests (W22).
+    /// The watched range; an empty key means "\0", and `range_end` works as in other requests (Rules.md W3, W22).
     var range: WatchRange {
         let start = key.isEmpty ? [0] : key.array
         switch KeyBounds(key: key, rangeEnd: rangeEnd).end {
@@ -159,7 +159,7 @@ extension WatchCreateRequest {
         }
     }
 
-    /// Whether no key can be in the range (W3).
+    /// Whether no key can be in the range (Rules.md W3).
     var isRangeEmpty: Bool {
         guard case .before(let end) = range.end else { return false }
         return !(Bytes(range.start) < Bytes(end))

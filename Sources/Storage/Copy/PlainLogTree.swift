@@ -100,7 +100,7 @@ final class PlainLogTree {
         slotCount -= 1
     }
 
-    /// The children of page `index`, when `count` pages share `below` children evenly, so that each has at least two.
+    /// The children of page `index`; the `below` children are spread evenly over `count` pages, at least two each.
     private static func children(of index: Int, among count: Int, below: Int) -> Range<Int> {
         index * below / count..<(index + 1) * below / count
     }

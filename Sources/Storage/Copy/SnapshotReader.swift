@@ -173,7 +173,7 @@ extension PageStore {
         withLock { _ in readers.release(slot) }
     }
 
-    /// Begins a read, during which the pin cannot be revoked, until `readers.leave`; throws if it is already revoked.
+    /// Begins a read, which protects the pin until `readers.leave`; throws if the pin is already revoked.
     func enterPinned(_ slot: UnsafeMutablePointer<ReaderSlot>) throws(StorageError) {
         try withLock { (_) throws(StorageError) in
             guard slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle else {

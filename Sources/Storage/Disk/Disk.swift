@@ -59,7 +59,7 @@ public protocol DiskFile: AnyObject, Sendable {
     func allocate(_ size: UInt64) throws(DiskError) -> Bool
     /// Advises the OS to evict the file from its page cache; does not affect contents or durability.
     func dropCache()
-    /// Makes the contents durable (fdatasync); after an error they are unknown, so the caller must not retry.
+    /// Makes the contents durable (fdatasync); never retry after an error, which leaves the contents on disk unknown.
     func sync() throws(DiskError)
 }
 

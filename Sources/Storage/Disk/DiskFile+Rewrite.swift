@@ -4,9 +4,9 @@
 extension DiskFile {
     /// Rewrites bytes in place and syncs the file.
     ///
-    /// After a failed fsync, the OS may mark cached pages clean that never reached the disk, so bytes that were read
-    /// are not necessarily durable. On a full copy-on-write file system even rewriting them fails. The file is then
-    /// synced, evicted from the cache and read back, to verify that the bytes are on the disk.
+    /// After a failed fsync, the OS may mark cached pages as clean although they never reached the disk, so bytes that
+    /// were read are not necessarily durable. On a full copy-on-write file system even rewriting them fails. The file
+    /// is then synced, evicted from the cache and read back, to verify that the bytes are on the disk.
     ///
     /// - Throws: `full` if there is no free space and the bytes on the disk differ.
     func rewriteAndSync(_ bytes: [UInt8], at offset: UInt64) throws(DiskError) {

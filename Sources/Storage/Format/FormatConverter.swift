@@ -112,7 +112,7 @@ public final class FormatConverter {
 
     private func encode(_ revision: Int64, previous: Int64) throws(StorageError) {
         var former = try encoder.bases.reference(of: previous)
-        // Do not reuse a stale base: `replaceStaleBases` may have handled it already, and would not see it again.
+        // Do not reuse a stale base: `replaceStaleBases` visits each only once, and may be done with this one.
         if let base = former?.base, try encoder.bases.reference(of: base)?.base != base {
             former = nil
         }
