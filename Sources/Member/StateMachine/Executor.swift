@@ -18,15 +18,15 @@ package struct Identity: Equatable, Sendable {
 
 /// Settings that decide what requests may do.
 package struct ExecutorSettings: Equatable, Sendable {
-    /// The minimum TTL of a lease, in seconds (L1).
+    /// The minimum TTL of a lease, in seconds (Rules.md L1).
     package var minimumLeaseTTL: Int64
-    /// The maximum number of bytes in use; nil for no quota (M3).
+    /// The maximum number of bytes in use; nil for no quota (Rules.md M3).
     package var quotaBytes: Int64?
-    /// Whether membership changes that could lose the quorum are refused (K3).
+    /// Whether membership changes that could lose the quorum are refused (Rules.md K3).
     package var strictReconfigCheck: Bool
-    /// The maximum number of learners (K2).
+    /// The maximum number of learners (Rules.md K2).
     package var maxLearners: Int
-    /// Seconds that a login lives after its last use (A4).
+    /// Seconds that a login lives after its last use (Rules.md A4).
     package var tokenTTLSeconds: UInt64
     /// The maximum number of key changes per request; a small memory budget lowers it.
     var changesPerRequestMax: Int
@@ -91,7 +91,7 @@ package final class Executor {
     private(set) var limits: RequestLimits
     /// The number of keys that the current request has deleted so far.
     var deletionCount = 0
-    /// Bytes of the open batch's pages that SQLite has written to the page store.
+    /// Returns how many bytes of pages SQLite has written to the page store for the open batch.
     var writtenBytes: () -> Int = { 0 }
     /// The processor time that the current request has left.
     let allowance = ProcessorAllowance()
@@ -106,7 +106,7 @@ package final class Executor {
     /// Reads the tables of the tip.
     ///
     /// - Parameters:
-    ///   - now: the time from which the leases' remaining TTLs count (L7).
+    ///   - now: the time from which the leases' remaining TTLs count (Rules.md L7).
     ///   - logIndex: the index of the tip's last entry.
     ///   - sendHeartbeats: already called during initialization, because there may be millions of leases.
     package init(
@@ -147,7 +147,7 @@ package final class Executor {
         self.leases = leases
     }
 
-    /// The leader's in-memory state that is in no table, passed to the new executor after a batch is discarded.
+    /// State that no table stores, and that must survive when discarding a batch replaces the executor.
     struct CarriedState {
         fileprivate let leases: LeaseClock
         fileprivate let logins: LoginClock
@@ -224,7 +224,7 @@ package final class Executor {
 
     func noteResponse(byteCount: Int) { work.add(responseBytes: byteCount) }
 
-    /// Sends heartbeats if enough work has accumulated; otherwise one large request could trigger an election.
+    /// Sends heartbeats once enough work has accumulated, so that one large request cannot trigger an election.
     func sendHeartbeatsIfDue() {
         if work.takeHeartbeatDue(at: readCounters) { sendHeartbeats() }
     }
@@ -260,7 +260,7 @@ package final class Executor {
             raftTerm: batch.term.rawValue)
     }
 
-    /// The revision that a response inside a transaction shows: one higher once the transaction has changed a key (T2).
+    /// The revision in a transaction's inner responses, which rises by one with its first key change (Rules.md T2).
     var visibleRevision: Int64 { keys.hasChanges ? keys.nextRevision : keys.revision }
 
     /// Executes one request that changes the store, or reads it in log order.
@@ -268,8 +268,8 @@ package final class Executor {
     /// Authorization comes first, so that an unauthorized write cannot raise an alarm.
     /// - Parameters:
     ///   - member: the member that received the request from its client; nil for this member.
-    ///   - isRetry: whether a former leader was sent this request, but neither committed it nor responded. The request
-    ///     may have crashed that leader, so it now runs under much tighter limits.
+    ///   - isRetry: whether this request already went to a former leader, which neither committed it nor responded. The
+    ///     request may have crashed that leader, so it now runs under much tighter limits.
     package func execute(
         _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
         respondingAs member: MemberID? = nil, isRetry: Bool = false
@@ -344,7 +344,7 @@ extension Lease {
     }
 }
 
-/// Picks ids for leases whose client left the choice to the server (L1).
+/// Picks ids for leases whose client left the choice to the server (Rules.md L1).
 package struct LeaseIDGenerator: Sendable {
     private var generator: SeededGenerator
 

@@ -13,7 +13,7 @@ struct OpenBatch {
     /// The bytes in use in the published state of the database, for the quota check.
     let bytesInUse: Int64
     let isDiskFull: Bool
-    /// The changes in order; nil if no event loop has watches, or they exceeded `eventBytesLeft`.
+    /// The changes in order; nil if no event loop has watches, or the events exceeded `eventBytesLeft`.
     private var events: [ChangeEvent]?
     /// The remaining memory budget for events; beyond it, watches read the batch from the store.
     private var eventBytesLeft: Int

@@ -2,8 +2,8 @@
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
 // Why: counting SQLite steps misses the cost of large rows. One comparison with a stored key of 1 MiB takes as long as
 // 30,000 steps, even while looking up another key. Processor time is used because it excludes disk waits and pauses. On
-// a busy host it understates how long other requests wait, so a request whose elapsed time exceeds the limit gets only
-// half the processor time.
+// a busy host, however, other requests wait longer than the processor time suggests. The limit is therefore halved for
+// a request whose elapsed time has exceeded it.
 
 internal import Etcd
 
@@ -23,7 +23,7 @@ package final class ProcessorAllowance {
     package static let requestMilliseconds: UInt64 = 1000
     /// Every 20 changed keys add 1 ms to the limit.
     ///
-    /// That is eight times their usual cost, so ordinary mass deletions never reach the limit.
+    /// That is eight times the usual cost of 20 changes, so ordinary mass deletions never reach the limit.
     private static let changesPerMillisecond = 20
     /// Reading the clock is a system call, so lookups and key changes share one reading among this many operations.
     private static let operationsPerReading = 8
@@ -40,7 +40,7 @@ package final class ProcessorAllowance {
         (isSpent, operationCount, changeCount, start) = (false, 0, 0, nil)
     }
 
-    /// Counts a changed key; the deletion of a long one weighs as much as several changes.
+    /// Counts a changed key; deleting a long key has a `weight` above 1.
     func noteChange(weight: Int = 1) {
         changeCount += weight
         noteOperation()

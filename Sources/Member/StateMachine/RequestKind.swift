@@ -16,7 +16,7 @@ package struct RequestKind: Equatable, Sendable {
         static let members = Traits(rawValue: 16)
     }
 
-    /// The API method whose access rule the executor checks; nil if it checks nothing, as for internal requests.
+    /// The API method whose access rule the executor checks; nil if no method's rule applies, as for internal requests.
     let method: Method?
     /// The label for etcd's apply duration metric; nil if etcd does not time this request.
     let operation: ApplyOperation?

@@ -17,7 +17,7 @@ package struct TxnView {
     let reader: KeyReader
     /// The store's revision before the transaction.
     package let revision: Int64
-    /// The compacted revision; -1 if never compacted (C2).
+    /// The compacted revision; -1 if never compacted (Rules.md C2).
     let compacted: Int64
     /// Called repeatedly while the transaction reads, so that a leader keeps sending heartbeats.
     let sendHeartbeats: () -> Void
@@ -101,8 +101,8 @@ package struct TxnView {
     }
 
     // Checks that the keys and leases that the puts depend on exist. `deletedFrom` is the lowest start key of the
-    // earlier deletions without an upper bound. Other deletions need no check here, because validation has already
-    // refused every put of a key that they delete (T5).
+    // earlier deletions without an upper bound. Bounded deletions need no check here, because validation has already
+    // refused any transaction that puts a key inside their range (Rules.md T5).
     private func checkPuts(
         _ txn: TxnRequest, _ path: TxnPath, _ deletedFrom: inout Bytes?,
         leaseExists: (Int64) -> Bool
@@ -147,8 +147,8 @@ package struct TxnView {
         var hasDeleted = false
     }
 
-    // Checks the revision and the size of each range. A negative revision is compared with the compacted revision like
-    // any other, although a Range outside a transaction takes it to mean the current revision.
+    // Checks the revision and the size of each range. Outside a transaction, a negative revision means the current one.
+    // Here it gets no special treatment, and is refused if it is below the compacted revision.
     private func checkRanges(
         _ txn: TxnRequest, _ path: TxnPath, _ lists: inout RangeSizeEstimate
     ) throws(RequestFailure) {

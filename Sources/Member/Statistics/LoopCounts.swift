@@ -12,8 +12,9 @@ package final class LoopCounts: Sendable {
     package let slowWatchers = Atomic<Int>(0)
     /// Events written to connections.
     package let eventsSent = Atomic<Int>(0)
-    /// Read index requests that failed or timed out; `slowReadIndexes` counts the timeouts and the late responses.
+    /// Read index requests that failed or timed out.
     package let failedReadIndexes = Atomic<Int>(0)
+    /// Read index requests that timed out or got a late response.
     package let slowReadIndexes = Atomic<Int>(0)
     /// Operations on keys, including those inside transactions.
     package let puts = Atomic<Int>(0)

@@ -19,7 +19,7 @@ package struct CheckpointPace {
     private static let idleBytesMax = 16 << 20
     /// The number of periodic checks after which a checkpoint is due, however little has changed.
     let checksMax: Int
-    /// The log size at which checkpoints resume after being suspended for a snapshot.
+    /// The log size at which checkpoints resume even though a repair has suspended them (see `check`).
     let heldLogBytesMax: Int
 
     package init(
@@ -57,8 +57,8 @@ package struct CheckpointPace {
     ///
     /// Checkpoints are suspended while a corrupt database is repaired from a peer (`PageStore.holdCheckpoints`), so the
     /// log grows. That can last long: the transfer may be slow, or an unreadable certificate may block the restart that
-    /// installs the snapshot. This check therefore resumes checkpoints before the log fills the disk. If one of them
-    /// makes the database newer than the snapshot, startup discards the snapshot.
+    /// installs the snapshot. This check therefore resumes checkpoints before the log fills the disk. If a checkpoint
+    /// then makes the database newer than the snapshot, startup discards the snapshot.
     /// - Parameters:
     ///   - trend: the write load since the last checkpoint; this check adds a sample.
     ///   - space: the last known state of free disk space.

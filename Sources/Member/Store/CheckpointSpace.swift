@@ -60,10 +60,10 @@ struct CheckpointSpace {
     /// Cancels the backoff, so that the next checkpoint is attempted if the disk reports free space.
     mutating func cancelBackoff() { checksLeft = 0 }
 
-    /// Returns whether to retry a checkpoint that ran out of space; each attempt's intent uses scarce log space.
+    /// Returns whether to retry a checkpoint that ran out of space.
     ///
-    /// Under a file system quota, the disk may report free space that cannot be used. Only an attempt reveals that, so
-    /// retries back off.
+    /// Under a file system quota, the disk may report free space that cannot be used. Only an attempt reveals that, but
+    /// each attempt's intent uses scarce log space, so retries back off.
     /// - Parameter hasFreeSpace: the result of `Checkpoint.hasSpace`.
     mutating func mayTry(hasFreeSpace: Bool) -> Bool {
         guard hasFreeSpace else {

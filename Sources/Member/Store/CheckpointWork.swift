@@ -34,6 +34,7 @@ package final class CheckpointWork: @unchecked Sendable {
         case nothing
         /// Enough pages have changed to make a checkpoint due.
         case pages
+        /// A log write, which may have saved the running checkpoint's intent.
         case intent
     }
 
@@ -75,7 +76,7 @@ package final class CheckpointWork: @unchecked Sendable {
     private let notify: (ReplicaNotification) -> Void
     private let report: (CheckpointReport) -> Void
 
-    /// The number of checks in one full scrub of the file: six hours.
+    /// The number of periodic checks over which one full scrub of the file is spread: six hours' worth.
     private static let checksPerScrub = 6 * 3600
     private static let pagesPerStep = 256
 
@@ -309,7 +310,7 @@ package final class CheckpointWork: @unchecked Sendable {
             #endif
         }
         guard !isSuperseded(running) else {
-            // The next start recovers as it would after a crash.
+            // The file may be left partly written; the next start recovers as it would after a crash.
             isAbandoned = true
             return finish(.nothing)
         }

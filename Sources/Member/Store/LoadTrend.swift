@@ -8,7 +8,7 @@ struct LoadTrend {
     private var bytes = 0
     private var quietSamples = 0
 
-    /// A sample is quiet if it adds less than the mean per sample divided by this number; a steady load is never quiet.
+    /// A sample is *quiet* if it adds less than 1/`quietDivisor` of the mean, which never happens under a steady load.
     private static let quietDivisor = 8
     private static let quietSamplesMin = 3
 

@@ -66,7 +66,7 @@ package final class LoopReader {
 
     /// Resumes the open transaction, runs `body`, and suspends the transaction again.
     ///
-    /// Between calls, the transaction keeps no memory in use except the old versions of pages that have changed since.
+    /// While suspended, the transaction holds only the old versions of pages that have changed since it began.
     ///
     /// - Parameter suspend: must reset the statements that `body` leaves active. No statement may be active on entry.
     package func readResumable<Result>(
@@ -215,7 +215,7 @@ package final class LoopStore {
 package struct StoreView: Equatable, Sendable {
     /// The store's current revision.
     package var revision: Int64
-    /// The compacted revision; -1 if never compacted (C2).
+    /// The compacted revision; -1 if never compacted (Rules.md C2).
     package var compacted: Int64
     /// Identifies the version of the auth tables in this state.
     package var authMark = AuthMark(rawValue: 0)

@@ -120,7 +120,7 @@ package struct OpenedStore {
     ///
     /// After such a stop, the running member fetches intact pages from a peer; a single-node cluster exits instead
     /// (`Replica.applyUnlessCorrupt`).
-    /// - Returns: whether replay reached `last`. If the last batch lacks some of its entries, it is not applied here.
+    /// - Returns: whether replay reached `last`. A batch whose entries continue beyond `last` is not applied here.
     private static func redo(
         _ log: LogStore, _ pages: PageStore, from first: UInt64, through last: UInt64
     ) throws(StorageError) -> Bool {
@@ -180,7 +180,7 @@ package struct OpenedStore {
         _ settings: ReplicaSettings, preVote: Bool = true
     ) throws(StorageError) -> RaftNode {
         try checkCluster(settings.identity)
-        // `db.meta` has two slots. Rewrite an unreadable one now, before the store advances from the loaded state.
+        // If one of the two slots of `db.meta` is unreadable, rewrite it before the store moves past the loaded state.
         try pages.rewriteUnreadableSlot()
         let own = settings.identity.member
         var restored = Restored(membership: try membership(settings.initialMembers))

@@ -45,8 +45,8 @@ extension PageRepair {
                 }
                 next += UInt64(found.count)
             }
-            // The range may end inside a batch that spans several entries. Replay those entries too: a change from the
-            // last of them is already checkpointed, so the whole batch was committed.
+            // The range may end inside a batch that spans several entries. Replay the entries read so far anyway: a
+            // change from the last of them is already checkpointed, so the whole batch was committed.
             try replay(parts.held)
         } catch {
             return

@@ -11,7 +11,7 @@ struct SnapshotTrust {
     private var failures = 0
     private var isDistrusted = false
 
-    /// The file is distrusted after this many `busy` failures, which usually mean that it seems newer than a snapshot.
+    /// This many `busy` failures make the file distrusted; they usually mean that its pages seem newer than the peer's.
     private static let failuresMax = 3
 
     mutating func failed(_ error: StorageError) {

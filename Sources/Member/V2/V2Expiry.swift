@@ -1,14 +1,14 @@
 // V2Expiry.swift: TTL expiry of API v2 nodes.
 // Belongs here: tree time, expiry. Never here: when expiry runs (Services/V2), formatting times (V2JSON.swift).
 //
-// Nodes expire by *tree time*, a clock that is stored with the tree. Each leader continues it from the last persisted
-// value using its own monotonic clock, and it stands still while there is no leader. A wrong or jumping wall clock
-// therefore never expires a key early. After a leader change, keys live longer by the time that was not persisted.
+// Nodes expire by *tree time*, a clock that is stored with the tree. Each leader resumes from the last persisted value
+// and advances it by its own monotonic clock. Without a leader, tree time stands still. A wrong or jumping wall clock
+// therefore never expires a key early. A leader change extends TTLs by the time that the old leader had not persisted.
 
 internal import Etcd
 internal import Storage
 
-/// A command being executed, with the current time and its TTL converted to tree time.
+/// A command being executed, with the current time and the node's expiry in tree time.
 struct V2Change {
     let path: V2Path
     let value: [UInt8]
@@ -45,7 +45,7 @@ struct V2Change {
 struct V2Clock {
     /// A tree time, and the leader's monotonic time at the same moment; nil until the first command.
     private var base: (time: Int64, tick: Tick)?
-    /// Whether `written` has been loaded.
+    /// Whether `written`, the tree's last persisted state, has been loaded.
     private var hasBegun = false
     private var written = TreeState(firstIndex: 0)
 

@@ -15,9 +15,9 @@ package enum V2Limits {
     static let removalsPerExpiryMax = 1000
     /// The maximum number of nodes that expire per batch.
     static let expiriesPerBatchMax = 500
-    /// The bytes of values and events after which an expiry stops, to keep its batch small.
+    /// An expire command stops after this many bytes of values and events, to keep its batch small.
     static let bytesPerExpiryMax = 1 << 20
-    /// How many nanoseconds the persisted expiry clock may lag; a leader change adds the lag to every TTL.
+    /// How many nanoseconds the persisted tree time (V2Expiry.swift) may lag; a new leader adds the lag to every TTL.
     package static let timeLagMax: Int64 = 5_000_000_000
     /// The latest allowed expiry, in Unix nanoseconds.
     ///

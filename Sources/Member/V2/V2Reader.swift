@@ -231,8 +231,8 @@ package struct V2Reader {
         let cleared = try wrappingStorageErrors { () throws(StorageError) in
             let first = try tables.firstEvent()
             let last = if let first { first.index - 1 } else { try tables.state().firstIndex }
-            // Indexes up to `V2Limits.firstIndex` stand for etcd's internal changes, which have no events here. If no
-            // other events are missing, report these as cleared only when etcd would: after `eventsMax` changes.
+            // Indexes up to `V2Limits.firstIndex` stand for etcd's internal changes, which have no events here. If only
+            // those are missing, report them as cleared only when etcd would: after `eventsMax` changes.
             return last == V2Limits.firstIndex
                 ? max(0, try self.index() - V2Limits.eventsMax) : last
         }

@@ -50,7 +50,7 @@ package struct V2Token: Hashable, Sendable {
         (1...idDigitsMax).contains(id.count) && isLowercaseHex(id)
     }
 
-    /// Returns whether the token alone permits an access; it permits only reads within the token's directory.
+    /// Returns whether the token alone permits an access, which is true only for reads within the token's directory.
     package func grants(_ need: V2AccessRequirement) -> Bool {
         guard case .keys(let path, let isWriting, _) = need, !isWriting else { return false }
         return V2Path(.keys, path).names.starts(with: self.path.names)

@@ -1,6 +1,6 @@
 // AuditResponseSlot.swift: passes the response to a write from the services to the audit log.
 // Belongs here: storing and decoding that response. Never here: the audit log's format (AuditRecord.swift).
-// One slot suffices: a response is stored just before its call's `finish`, which audits the call before it returns.
+// One slot suffices: a response is stored just before its call's `finish`, and is audited before `finish` returns.
 
 package import Etcd
 

@@ -124,7 +124,7 @@ struct CallTable {
 /// The pending requests of a keepalive stream, and whether its client has half-closed.
 ///
 /// The replica responds out of order: a response for an expired lease waits until this member has applied its removal.
-/// This class delivers each lease's responses in request order (L3), without delaying those for other leases.
+/// This class delivers each lease's responses in request order (Rules.md L3), without delaying other leases.
 package final class KeepAliveStream {
     private struct Request {
         let lease: Int64

@@ -70,7 +70,7 @@ final class HashOperation {
             liveKeyCursor.close()
             self.liveKeyCursor = nil
         }
-        // Resume in place. If `isIncluded` was paused, the loop below must not advance past the change it is deciding.
+        // Return to the same change: if `isIncluded` was paused, the loop below must finish that change first.
         try cursor.resume()
         for _ in 0..<Self.changesPerStep {
             if searchPosition == nil, try !cursor.next() { return finish() }

@@ -22,7 +22,7 @@ extension KVService {
 
     /// Responds once the compacted rows are gone from this member's state.
     ///
-    /// Only a leader removes rows. So if there is none for too long, the call fails with "no leader" (G9).
+    /// Only a leader removes rows, so the call fails with "no leader" if there is no leader for too long (Rules.md G9).
     func respondWhenRowsRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
         leaderWatch.add(call)
         pollRowRemoval(call, revision: revision, message)

@@ -79,7 +79,7 @@ final class KVService {
         try pacer.run(call, read)
     }
 
-    /// Streams a range in key order, at a single revision (R15).
+    /// Streams a range in key order, at a single revision (Rules.md R15).
     private func rangeStream(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in
             try request.validate()
@@ -132,9 +132,9 @@ final class KVService {
 
     /// The response for a key that the fast path did not find; nil if the request needs the general path after all.
     ///
-    /// That is the case if the key was just created, or users or roles just changed. The lookup is repeated in a
-    /// transaction to learn the revision at which the key is missing. It must not queue behind long range reads,
-    /// because kube-apiserver reads missing keys as a health check and to get the newest revision.
+    /// The lookup is repeated in a transaction to learn the revision at which the key is missing. The general path is
+    /// needed only if the key was just created, or users or roles just changed. That path can queue behind long reads,
+    /// which would delay kube-apiserver: it reads missing keys as a health check and to get the newest revision.
     private func missingKeyResponse(_ key: Bytes) throws(CallFailure) -> [UInt8]? {
         return try context.reading { (reader, state) throws(StorageError) in
             guard auth.isCurrent(state) else { return nil }

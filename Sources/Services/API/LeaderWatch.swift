@@ -24,7 +24,7 @@ final class LeaderWatch {
     /// Whether there is a leader, or the last one was lost less than an election timeout ago.
     ///
     /// The clients of a dead leader reconnect during that interval, and "no leader" would make Go's client abandon its
-    /// watches permanently. etcd avoids this too: its members report the dead leader until their election timeout.
+    /// watches permanently. etcd behaves alike: its members report the dead leader until their election timeout.
     func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
         // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.

@@ -98,12 +98,12 @@ struct LongReadQueue {
     /// The maximum queue length; further reads are refused as "too many requests".
     static let countMax = 1000
 
-    /// The memory that responses in parts may hold before large reads must wait (`RouterLimits.partsHeldBytesMax`).
+    /// Large reads must wait while the responses that are being sent in parts hold this much memory.
     private let heldBytesMax: Int
     /// A client that reads nothing for this long is stalled, and is canceled if other reads need its resources.
     static let stallTimeoutMilliseconds: UInt64 = 30_000
 
-    /// How often a read checks whether it pins too many old pages; often, because writes may wait for that memory.
+    /// The interval at which a read checks whether it pins too many old pages; short, because writes may wait for them.
     static let checkMilliseconds: UInt64 = 100
     /// The maximum number of concurrent snapshots per event loop; each takes one of the page store's reader slots.
     static let snapshotsMax = 16

@@ -106,7 +106,7 @@ extension LongReads {
             guard case .snapshot(let operation) = read.phase else { return }
             let isStalled = read.isStalled(now: context.environment.now)
             let limit = context.limits.snapshotOverlayBytesMax
-            // Near the limit, writes may be throttled, so a client that has stopped reading gets only a quarter of it.
+            // Writes may be throttled near the limit, so a client that has stopped reading is canceled much earlier.
             if operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) {
                 context.note(.oldState, of: read.call)
                 return replicaClient.end(read.call, Self.snapshotTooSlow)
