@@ -43,8 +43,8 @@ public struct FormatTable {
 
     /// Marks the format as undecided, for a new cluster's leader to choose, unless the store has encoded values.
     ///
-    /// A restore or an import leaves compression to the leader, because each member restores or imports on its own and
-    /// must get the same bytes, and LZ4 versions differ in their output.
+    /// Each member restores or imports on its own, and all must get the same bytes. LZ4 versions differ in their
+    /// output, so a restore or an import does not compress values, and leaves that to the leader.
     public func beginCluster() throws(StorageError) {
         if try current() > .plain {
             guard try connection.integer("SELECT 1 FROM value_base LIMIT 1") == nil else { return }
@@ -90,7 +90,7 @@ public struct FormatTable {
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
     }
 
-    /// If the store has format 1, stores the number that every release uses for this auth setting.
+    /// If the store has format 1, sets the row `format` to 2 with auth enabled and to 1 without, as every release does.
     func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }

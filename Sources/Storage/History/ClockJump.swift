@@ -33,8 +33,8 @@ package struct ClockJump: Equatable, Sendable {
     /// Whether the timestamps around `second` may be wrong by up to `distance`.
     ///
     /// All times before the jump are affected, because the earlier clock may have been wrong all along. The later clock
-    /// is trusted once it has run for twice the distance, when it has passed all times that both clocks could claim.
-    /// The wait is capped at `uncertainSecondsMax`.
+    /// is trusted once it has run for twice `distance`, because it has then passed all times that both clocks could
+    /// claim. The wait is capped at `uncertainSecondsMax`.
     package func affects(_ second: Int64) -> Bool {
         !isRetracted && second <= to + min(2 * distance, Self.uncertainSecondsMax)
     }
@@ -91,7 +91,7 @@ struct ClockJumpList {
         try save()
     }
 
-    /// Frees one entry: drops a retracted jump, or else merges the two oldest into one with at least their uncertainty.
+    /// Drops a retracted jump, or else merges the two oldest jumps into one that is at least as uncertain as both.
     private mutating func shorten() {
         if let position = jumps.dropLast().firstIndex(where: \.isRetracted) {
             jumps.remove(at: position)

@@ -55,9 +55,10 @@ package struct HistoryTruncation {
         try restore(leases)
     }
 
-    /// Removes the base that a change's value is a delta against, unless the key's previous version uses it too.
+    /// Removes a change's base (the full value that its delta refers to), unless the key's previous version shares it.
     ///
-    /// If the revision that created the previous version's base is compacted, that base is marked for replacement.
+    /// The previous version becomes current again. If the change that created its base is compacted, that base is
+    /// marked for replacement.
     private func releaseBase(of change: Int64, previous: Int64) throws(StorageError) {
         guard let bases else { return }
         let kept = try bases.reference(of: previous)?.base

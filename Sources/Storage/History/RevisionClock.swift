@@ -10,9 +10,9 @@ package struct ClockReading: Equatable, Sendable {
     package let wall: Int64
     /// A monotonic clock that keeps running while the host is suspended.
     package let monotonic: Int64
-    /// If a majority of clocks disagree with this one, how far the closest of those is ahead of it; otherwise 0.
+    /// How far the closest disagreeing clock is ahead of this one; 0 unless a majority of the clocks disagree.
     let peerLead: Int64
-    /// Whether at least half of the known clocks, counting this one, disagree with this one.
+    /// Whether the peers that disagree with this clock make up at least half of all known clocks, this one included.
     let isDisputed: Bool
 
     /// Clocks that differ by no more than this agree.
@@ -52,7 +52,7 @@ package struct RevisionClock {
         var jumps: [ClockJump] = []
     }
 
-    /// The times that a working clock can show; one that shows a time before 2026 is taken to be unset, and is ignored.
+    /// The times that a working clock can show; a clock that is before 2026 is assumed to be unset, and is ignored.
     package static let plausibleSeconds: Range<Int64> = 1_767_225_600..<1 << 36
     /// How long a clock has to be steady after a jump before it is used again.
     static let probationMilliseconds: Int64 = 60_000
@@ -61,7 +61,7 @@ package struct RevisionClock {
     private var offset: Int64?
     /// Whether the trusted clock has labeled a revision; if so, a jump makes those labels uncertain.
     private var hasLabeled = false
-    /// Set during probation: the new offset, the monotonic time of the jump, and its record if it affects any label.
+    /// Set during probation: the new offset, the jump's monotonic time, and its record (nil if no label is affected).
     private var probation: (offset: Int64, since: Int64, jump: ClockJump?)?
     /// Whether the clock has passed probation, and so overrules any recorded times that are ahead of it.
     private var overridesLaterTimes = false
@@ -157,7 +157,7 @@ package struct ClockMonitor {
 
     /// Whether the clock has jumped, or most peers have begun to disagree with it, since the last call.
     ///
-    /// In a new term, the result is instead whether the clock is behind `newest`, the newest recorded time.
+    /// The first call in a Raft term instead returns whether the clock is behind `newest`, the newest recorded time.
     package mutating func isCheckDue(_ reading: ClockReading, term: UInt64, newest: () -> Int64)
         -> Bool
     {

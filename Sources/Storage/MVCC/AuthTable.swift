@@ -77,7 +77,7 @@ public struct AuthTokenRow: Hashable, Sendable {
     public var digest: [UInt8]
     /// The user's name.
     public var user: [UInt8]
-    /// The index of the log entry that stored the token; the token that a client sends has the secret and this index.
+    /// The index of the log entry that stored the token; a client sends this index together with the secret.
     public var index: UInt64
 
     /// Creates a token row.
@@ -158,7 +158,7 @@ public struct AuthTable {
         try format.recordAuth(hasAuth: isEnabled)
     }
 
-    /// The auth revision, which starts at 1 and counts changes to users, roles and permissions (A2).
+    /// The auth revision, which starts at 1 and counts changes to users, roles and permissions (Rules.md A2).
     public func revision() throws(StorageError) -> UInt64 {
         UInt64(bitPattern: try meta.value(.authRevision) ?? 1)
     }

@@ -10,8 +10,8 @@
 /// HashKV also covers the changes up to `previousRevision` that survive this compaction. They are not part of this
 /// checksum, because HashKV can still read them from the store until the next compaction.
 ///
-/// A compaction runs in steps, and each step hashes changes before they are removed. An older release runs steps
-/// without hashing. `next` then falls behind the compaction's stored position, which marks the checksum as invalid.
+/// A compaction runs in steps, and each step hashes changes before they are removed. If a leader of an older release
+/// runs steps without hashing, `next` falls behind the compaction's stored position. That gap invalidates the checksum.
 public struct CompactionHash: Equatable, Sendable {
     /// The previously compacted revision; -1 if there was none.
     public let previousRevision: Int64

@@ -7,7 +7,7 @@
 /// A compaction takes effect at once, when its revision is stored in the table `meta`. The rows are deleted later, one
 /// window (a run of consecutive changes) at a time, in two phases of several steps each:
 /// - Scan: add each change to the hash that HashKV reports at the compacted revision, and list the obsolete rows. These
-///   are each change's previous version, and the tombstones before the compacted revision (C3).
+///   are each change's previous version, and the tombstones before the compacted revision (Rules.md C3).
 /// - Remove: delete the listed rows in ascending order, so that each page is read and written only once.
 ///
 /// The compaction cursor in `meta` advances only when a window is finished, so a new leader or a restarted member
@@ -27,24 +27,25 @@ public final class Compactor {
     private let removeKey: Statement
     private var window: Window?
 
-    /// The key bytes after which a step stops removing keys from the key index (table `cur`): about 20 ms of work.
+    /// A step stops once it has removed this many bytes of keys from the key index (table `cur`): about 20 ms of work.
     ///
     /// Long keys are costly, because a lookup in the index reads several other keys of similar length.
     private static let keyBytesPerStepMax = 1 << 20
-    /// The freed pages (32 MiB) after which a step stops, at most a few changes later: about 20 ms of work.
+    /// A step stops within a few changes of freeing this many pages (32 MiB): about 20 ms of work.
     private static let pagesFreedPerStepMax: Int64 = 8192
-    /// The hashed bytes after which a step stops, once it has finished the current change: about 10 ms of work.
+    /// A step stops after the current change once it has hashed this many bytes: about 10 ms of work.
     private static let hashedBytesPerStepMax: Int64 = 16 << 20
     /// The number of removals between checks of how many pages a step has freed.
     private static let removalsPerCheck = 8
     /// The number of changes that can be scanned in the time of one removal.
     private static let scannedPerRemoval = 4
-    /// A window's size in changes, as a multiple of a step's `limit`; at the default `limit`, it takes 4 MiB of memory.
+    /// A window's size in changes, as a multiple of a step's `limit`; at the default `limit`, a window takes 4 MiB.
     private static let stepsPerWindow = 256
     /// The maximum number of changes in a window, whatever the `limit`; one step must sort them, in about 25 ms.
     private static let changesPerWindowMax = 1 << 18
-    /// The page reads from the database file after which a step stops, once its current change is done; uncached, they
-    /// take 0.1 to 0.2 s, on the leader and again on each follower.
+    /// A step stops after the current change once it has read this many pages from the database file.
+    ///
+    /// Uncached, these reads take 0.1 to 0.2 s, on the leader and again on each follower.
     public static let pageLoadsPerStepMax = 100
 
     /// Whether the last step stopped at its limit on page reads or time, in which case many more steps may follow.
@@ -108,7 +109,7 @@ public final class Compactor {
         removeKey = connection.statement("DELETE FROM cur WHERE key = ? AND rev = ?")
     }
 
-    /// The compacted revision, or nil on a store never compacted (C2).
+    /// The compacted revision, or nil on a store never compacted (Rules.md C2).
     public func compacted() throws(StorageError) -> Int64? {
         try meta.value(.compacted)
     }
@@ -118,7 +119,7 @@ public final class Compactor {
         try meta.value(.compactionCursor) != nil
     }
 
-    /// Starts a compaction at `revision`, which the caller has checked to be above the compacted revision (C1).
+    /// Starts a compaction at `revision`; the caller must check that it is above the compacted one (Rules.md C1).
     public func begin(at revision: Int64) throws(StorageError) {
         // Start no later than the previous compacted revision, even if an unfinished compaction is already past it.
         // That compaction had to keep the tombstones at exactly its revision, and this one can remove them.
@@ -295,7 +296,7 @@ public final class Compactor {
 }
 
 extension MetaTable {
-    /// Whether the rows of the compaction at `revision` are all removed; a later compaction may still be running (C4).
+    /// Whether the compaction at `revision` has removed all its rows, even if a later one is running (Rules.md C4).
     public func hasRemovedRows(through revision: Int64) throws(StorageError) -> Bool {
         guard let cursor = try value(.compactionCursor) else { return true }
         return cursor > PackedRevision.last(of: revision).rawValue

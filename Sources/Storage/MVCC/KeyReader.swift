@@ -48,7 +48,7 @@ public final class KeyReader {
     /// Bytes of decoded values, or of counted keys, that cost one unit of `work`.
     private static let bytesPerWorkUnit = 64
 
-    /// Thrown if a resumed scan cannot find its last row; its transaction sees fixed data, so this means corruption.
+    /// Thrown if a resumed scan cannot find its last row, which means corruption, because the data cannot have changed.
     static let missingRowError = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row was missing when a scan resumed from it")
 
@@ -58,7 +58,7 @@ public final class KeyReader {
         selectKey = connection.statement("SELECT rev, crev, ver, lease FROM cur WHERE key = ?")
         selectChange = connection.statement(
             "SELECT prev, crev, ver, lease, val, key FROM log WHERE rev = ?")
-        // Selects only what gives the value's length; SQLite knows that of a plain value without reading it.
+        // Selects the value's length instead of the value; SQLite knows a plain value's length without reading it.
         selectRecord = connection.statement(
             "SELECT key, crev, ver, lease, \(ValueReference.sizeColumn("val")) FROM log WHERE rev = ?"
         )
@@ -155,8 +155,8 @@ public final class KeyReader {
 
     /// Passes the key's last change before the revision `main` to `body`; nil if there is none or it is compacted.
     ///
-    /// - Parameter previous: where the search starts: the `previous` link of a change at `main`. If one transaction
-    ///   changed the key twice, the link points to a change that is also at `main`, and the search skips it.
+    /// - Parameter previous: the `previous` link of a change at `main`; the search starts there. If one transaction
+    ///   changed the key twice, the link points to another change at `main`, which the search skips.
     public func withChange<Result>(
         _ previous: PackedRevision, before main: Int64,
         _ body: (

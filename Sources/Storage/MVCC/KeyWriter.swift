@@ -54,7 +54,7 @@ public final class KeyWriter {
     /// The number of changes that the current request has made.
     public var changeCount: Int { Int(changesInRequest) }
 
-    /// Finishes a request, and increments the revision if the request changed anything (G2).
+    /// Finishes a request, and increments the revision if the request changed anything (Rules.md G2).
     public func finishRequest() {
         if changesInRequest > 0 { revision += 1 }
         changesInRequest = 0
@@ -68,7 +68,7 @@ public final class KeyWriter {
         return PackedRevision(main: nextRevision, sub: changesInRequest)
     }
 
-    /// Stores a value (P1); returns the key's new record and its former one, which may be a tombstone.
+    /// Stores a value (Rules.md P1); returns the key's new record and its former one, which may be a tombstone.
     ///
     /// The UPDATE itself captures the former record, so callers need no separate lookup.
     public func put(

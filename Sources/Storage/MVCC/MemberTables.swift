@@ -62,7 +62,7 @@ public struct MemberTable {
         delete = connection.statement("DELETE FROM member WHERE id = ?")
     }
 
-    /// All members by ascending id (K1).
+    /// All members by ascending id (Rules.md K1).
     public func all() throws(StorageError) -> [MemberRow] {
         defer { selectAll.reset() }
         var rows: [MemberRow] = []
@@ -102,7 +102,7 @@ public struct MemberTable {
     }
 }
 
-/// Table `removed_member`: member IDs that must never be reused (K5).
+/// Table `removed_member`: member IDs that must never be reused (Rules.md K5).
 public struct RemovedMemberTable {
     private let select: Statement
     private let selectAll: Statement

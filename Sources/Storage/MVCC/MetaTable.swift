@@ -49,7 +49,7 @@ public struct MetaTable {
         case revisionFloor = "revision_floor"
         /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"
-        /// The version of the request that last set the desired size, to detect stale ones (`DeclareMembersRequest`).
+        /// The version of the `DeclareMembersRequest` that last set the desired size, to detect stale requests.
         case declaredVersion = "declared_version"
         /// The ordinal of the StatefulSet's first pod, plus one; 0 if it is unknown or there is no StatefulSet.
         case declaredPodsStart = "declared_pods_start"

@@ -95,8 +95,8 @@ public enum Schema {
 
     /// Adds `revision_time`, which releases up to 0.5.0 do not create, inside the caller's transaction.
     ///
-    /// It does not affect the other tables, so the format version is unchanged and those releases can still read the
-    /// store.
+    /// The new table does not affect the others, so the format version is unchanged and those releases can still read
+    /// the store.
     public static func upgrade(on connection: Connection) throws(StorageError) {
         try connection.execute(
             """

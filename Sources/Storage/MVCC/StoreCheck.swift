@@ -28,8 +28,8 @@ public struct StoreCheck {
     ///
     /// A base is a full value against which later versions of its key are stored as deltas. It is leaked in two cases:
     /// - No change uses it.
-    /// - The base is missing from `value_stale`, the list of bases that are due to be replaced, although a key's newest
-    ///   version uses it and the base's original version is compacted.
+    /// - A key's newest version uses it and the change that created it is compacted, but it is missing from
+    ///   `value_stale`, the list of bases that are due to be replaced.
     ///
     /// - Throws: `corrupt` for a value that cannot be decoded.
     @discardableResult

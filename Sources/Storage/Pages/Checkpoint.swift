@@ -22,6 +22,7 @@ public final class Checkpoint {
     private let store: PageStore
     private let from: StoreState
     private let pages: [UInt32]
+    /// Dirty pages beyond the end of the database at `target`; they are not written, but their versions are released.
     private let cut: [UInt32]
     /// A buffer for consecutive pages, which are written with one call.
     private let run = UnsafeMutableRawPointer.allocate(
@@ -81,8 +82,8 @@ public final class Checkpoint {
 
     /// Does the next step, which writes at most `pages` pages or checksums and may sync; returns true when complete.
     ///
-    /// - Throws: `disk(.full)` if pages or checksums did not fit, or `corruptPage` if the file's old copy of a page,
-    ///   which a reader still needs, cannot be read. In these two cases, drop this checkpoint and begin another later.
+    /// - Throws: `disk(.full)` if pages or checksums did not fit, or `corruptPage` if a reader still needs the file's
+    ///   old copy of a page and that copy is unreadable. In both cases, drop this checkpoint and begin another later.
     ///   Any other failure, including a full disk for db.meta, is permanent: the store refuses further checkpoints, and
     ///   the next startup repairs the file by replaying the log. Do not call `step` again after any error.
     public func step(pages limit: Int) throws(StorageError) -> Bool {

@@ -151,8 +151,7 @@ struct EntryBuffer: ~Copyable {
         return payload.withUnsafeBytes { Array($0) }
     }
 
-    /// Returns a reader for the decompressed body; nil if the body is malformed or its length differs from the
-    /// header's.
+    /// Returns a reader for the decompressed body; nil if the body is malformed or not `header.rawBytes` long.
     mutating func decompress(_ header: EntryHeader, _ reader: inout ByteReader) -> ByteReader? {
         let count = Int(header.rawBytes)
         let stored = reader.remaining

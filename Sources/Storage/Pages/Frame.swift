@@ -9,7 +9,7 @@ struct FrameHeader: ~Copyable {
     let older = Atomic<UnsafeMutableRawPointer?>(nil)
     /// The index of the log entry that wrote these bytes; `Frame.unsealed` until the leader has assigned that index.
     let index = Atomic<UInt64>(0)
-    /// The hash of the bytes; valid once they were encoded into an entry, applied from one, or read and verified.
+    /// The page's hash; valid once the page was encoded into an entry, patched by an entry, or read and verified.
     var hash: UInt64 = 0
     /// The epoch (`ReaderSlots`) in which the frame was unlinked; guarded by the store's lock.
     ///

@@ -74,7 +74,7 @@ struct PageBatches {
 
     /// Removes the oldest published batch and returns its pages, unless its index is after `oldest`.
     ///
-    /// `oldest` is the index of the oldest reader, which still needs the versions that later batches replaced.
+    /// `oldest` is the lowest log index that a reader has pinned. That reader needs the versions replaced after it.
     mutating func takeOldest(through oldest: UInt64) -> [UInt32]? {
         guard publishedCount > 0, batches[0].state.index <= oldest else { return nil }
         publishedCount -= 1

@@ -2,8 +2,8 @@
 // Belongs here: how buffers are linked and unlinked. Never here: when (PageStore+Publish.swift), page contents.
 // Each page has a chain of in-memory versions, newest first, and may have a cached copy of its image (its bytes in the
 // database file). A reader pins a log index, and sees the newest version at or below that index.
-// All changes happen under the store's lock, while readers follow the links without locking. Invariant: an unlinked
-// buffer is retired: it waits in a queue, and is reused only once no reader can still be accessing it.
+// All changes happen under the store's lock, while readers follow the links without locking. An unlinked buffer is
+// therefore retired: it waits in a queue, and is reused only once no reader can still be accessing it.
 
 internal import Synchronization
 

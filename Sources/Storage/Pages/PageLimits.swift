@@ -25,11 +25,11 @@ public enum PageLimits {
     static let compressBytesMin = 512
     /// Page buffers that are allocated together: a little over 1 MiB.
     static let slabFrames = 256
-    /// The cache admits no pages while this many (4 MiB) unlinked buffers wait for readers to finish with them.
+    /// The cache admits no pages while this many unlinked buffers (4 MiB) wait for readers to finish with them.
     static let retiredFramesMax = 1024
-    /// `PageBatches.merge` runs once the batches published since the last merge, plus their pages, reach this number.
+    /// `PageBatches.merge` runs once this many batches and pages, counted together, were published since the last run.
     ///
-    /// Their page lists then take at most 2 MiB, and merging them takes about 1 ms.
+    /// The page lists then take at most 2 MiB, and merging them takes about 1 ms.
     static let unmergedPagesMax = 1 << 14
     /// The maximum number of consecutive pages that a checkpoint writes with one call: 256 KiB.
     static let runPagesMax = 64
@@ -64,7 +64,7 @@ public enum PageLimits {
     static let snapshotWantedMax = 4096
     /// Bytes of received snapshot pages between two saves of progress; up to about this much is resent after a crash.
     static let stagingSaveBytes = 16 << 20
-    /// A snapshot receiver starts over once it has stored this many times as many pages as the database has.
+    /// A snapshot receiver starts over once the pages that it has stored exceed this multiple of the database's size.
     ///
     /// It can store a page more than once, because a resumed transfer resends the pages that have changed meanwhile.
     static let stagedRecordsPerPage = 2

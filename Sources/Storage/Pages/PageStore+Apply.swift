@@ -163,8 +163,8 @@ extension PageStore {
             throw .corrupt(
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
-        // Clear the mark "possibly torn" only on the intent's pages, which are now verified. Pages that the checkpoint
-        // was to truncate keep it, which is harmless because the database no longer contains them.
+        // Clear `isSuspect` (possibly torn) only on the intent's pages, which are now verified. Pages that the
+        // checkpoint would have truncated keep the flag, which is harmless because the database no longer has them.
         withLock { _ in
             for (page, _) in intent.pages { table[page].pointee.base.setSuspect(false) }
         }

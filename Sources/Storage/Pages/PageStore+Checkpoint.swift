@@ -105,10 +105,10 @@ extension PageStore {
     private func keepOldImage(
         _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>, below target: UInt64
     ) throws(StorageError) {
-        // The image is not kept for the following:
+        // There are three cases in which the image is not needed:
         // - A pin below `base.index`. That reader's version is already in the chain, or its state lacks the page. After
         //   an aborted checkpoint, the file may not even hold the image.
-        // - A pin below `collectedIndex`. Its versions may be gone, and its reader is about to pin a newer state.
+        // - A pin below `collectedIndex`. That state's versions may be gone, and the reader will pin a newer state.
         // - A page that is still marked as possibly torn (`isSuspect`). It was past the end of the database when
         //   recovery finished, so no reader needs the file's copy.
         let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
@@ -159,8 +159,8 @@ extension PageStore {
             let oldest = readers.oldestPin(atMost: target.index)
             for page in pages { shared.residual.add(page, table[page]) }
             shared.releaseResidual(oldest: oldest, table)
-            // If a reader has finished since the last `collect`, its old versions are still linked, and have kept these
-            // pages from being released. So make the next `collect`, which unlinks those versions, try again.
+            // A reader that finished after the last `collect` leaves old versions linked, which prevents releasing
+            // these pages now. The next `collect` unlinks those versions, so make it retry the release.
             shared.residual.forceRetry()
             shared.reclaim(readers)
         }

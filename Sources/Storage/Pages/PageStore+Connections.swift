@@ -56,7 +56,7 @@ extension PageStore {
         }
         let connection = try connect(readOnly: true)
         let reader = StoreReader(connection: connection)
-        // Nothing is really mapped. Any positive `mmap_size` makes SQLite call xFetch, which returns pages uncopied.
+        // Nothing is really mapped. Any positive `mmap_size` makes SQLite call xFetch, which avoids copying pages.
         try set(
             [
                 "temp_store = MEMORY", "cache_size = -\(PageLimits.readerCacheKiB)",
@@ -107,8 +107,7 @@ public final class StoreReader {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.enter(file.pointee.slot) }
     }
 
-    /// Whether the pinned state predates the newest checkpoint while the store's page versions exceed
-    /// `overlayBytesMax`.
+    /// Whether the pinned state predates the newest checkpoint and page versions take more than `overlayBytesMax`.
     public func isTooOld(overlayBytesMax: Int) -> Bool {
         guard let pinned else { return false }
         return file.pointee.store._withUnsafeGuaranteedRef {

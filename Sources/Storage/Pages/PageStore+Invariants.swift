@@ -35,7 +35,7 @@ extension PageStore {
     #if DEBUG || SIMULATION
         /// Scans all pages and describes the first violated invariant, or returns nil.
         func pageViolation(_ shared: borrowing SharedPages) -> String? {
-            // Skip the check while the writer has uncommitted pages: they have no log index yet, so they have no order.
+            // Skip the check while the writer has pending pages: without a log index, their order cannot be checked.
             guard !pending.hasChanges, batches.pageCountMax > 0 else { return nil }
             var (versions, images, dirty, residual) = (0, 0, 0, 0)
             for page in 1...batches.pageCountMax {
@@ -68,9 +68,10 @@ extension PageStore {
             return nil
         }
 
-        /// Checks that a committed page is safe, and describes the violation if it is not.
+        /// Checks that a page's committed version cannot be lost; returns the violation, or nil.
         ///
-        /// The page must be dirty if the file lacks its version, and in memory if the file's copy may be torn.
+        /// If the file lacks that version, the page must be dirty. If the file's copy may be torn, the version must be
+        /// in memory.
         private func committedViolation(
             _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>,
             _ shared: borrowing SharedPages

@@ -29,6 +29,7 @@ extension PageStore {
             try store.register()
             return store
         } catch {
+            // If a slot of `db.meta` is unreadable, the loaded state may be stale, so report that as the likely cause.
             guard case .corrupt = error, let failure = files.meta.failure else { throw error }
             throw .disk(failure)
         }
@@ -123,8 +124,8 @@ extension PageStore {
 
     /// Marks the pages that the interrupted checkpoint may have left torn.
     ///
-    /// These are the pages that it was to write, and also those that it was to truncate. An earlier interrupted
-    /// checkpoint may have torn the latter, and redo reads them until it reaches the entry that truncates them.
+    /// These are the pages that it would have written or truncated. Pages to be truncated are included because an
+    /// earlier interrupted checkpoint may have torn them, and redo reads them until the entry that truncates them.
     private func markSuspect(_ intent: CheckpointIntent) {
         for (page, _) in intent.pages { table[page].pointee.base.setSuspect(true) }
         guard intent.state.pageCount < batches.committed.pageCount else { return }

@@ -150,8 +150,7 @@ extension PageStore {
         }
     }
 
-    /// Verifies a page read from the file; returns false if a checkpoint replaced it meanwhile, and throws if it is
-    /// corrupt.
+    /// Verifies a page read from the file: throws if it is corrupt, and returns false if a checkpoint replaced it.
     private func verify(
         _ page: UInt32, _ bytes: UnsafeRawPointer, is image: BaseImage.Fields,
         _ slot: UnsafeMutablePointer<PageSlot>
@@ -159,7 +158,7 @@ extension PageStore {
         #if SIMULATION
             if StorageBug.pageChecksumIgnored.isPlanted { return true }
         #endif
-        // Skip the check for a page that a crash may have torn. Only log replay reads it, and verifies it afterwards.
+        // Skip a page that a crash may have torn: only log replay reads it, and `verifyRecovery` checks the result.
         if image.isSuspect || PageHash.hash(page: page, bytes) == image.hash { return true }
         guard baseImage(slot).index == image.index else { return false }
         // Record the failure here, since the caller may not; otherwise the page is not repaired until a scrub finds it.

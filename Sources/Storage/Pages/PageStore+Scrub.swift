@@ -106,8 +106,8 @@ extension PageStore {
 
     /// Whether a checksum mismatch proves corruption on disk.
     ///
-    /// It proves nothing if the file may have changed during the read. Nor does it count while a version of the page is
-    /// in memory, because a running or interrupted checkpoint may have written that version.
+    /// A mismatch proves nothing if the file may have changed during the read. The same holds while a version of the
+    /// page is in memory, because a running or interrupted checkpoint may have written that version.
     private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool
     {
         let slot = table[page]

@@ -12,7 +12,7 @@ extension PageStore {
     func write(_ page: UInt32, _ bytes: UnsafeRawPointer) {
         let frame = withLock { pendingFrame(page, &$0.buffers) }
         frame.bytes.copyMemory(from: bytes, byteCount: PageLimits.pageBytes)
-        // Zero SQLite's version number, which it never reads, so that all SQLite versions produce identical pages.
+        // Zero the version number in the header (SQLite never reads it), so that all SQLite versions write equal pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
         pending.recordWrite(page)
         if pending.pages.count % PageLimits.writesPerCallback == 0 { whileLoading() }

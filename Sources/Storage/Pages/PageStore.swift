@@ -8,7 +8,7 @@
 /// A database with versioned pages, in which one writer and many readers never wait for each other's transactions.
 ///
 /// A batch is the page changes of one transaction. The leader seals a batch by assigning it a log index, and followers
-/// apply it. A reader pins a committed state, which keeps the page versions of that state available.
+/// apply the batch. A reader pins a committed state, and the pin keeps that state's page versions available.
 public final class PageStore: @unchecked Sendable {
     // @unchecked Sendable: each field is immutable, guarded by `lock`, or confined to the writer thread.
     let files: PageFiles
@@ -42,7 +42,7 @@ public final class PageStore: @unchecked Sendable {
     var buffer = EntryBuffer()
     /// Scratch space for a page that cannot be cached; writer thread only.
     let sparePage = SparePage()
-    /// The log record of a checkpoint that a crash interrupted, until redo has reached its index; writer thread only.
+    /// The log record of an interrupted checkpoint; nil once redo has reached the checkpoint; writer thread only.
     ///
     /// Redo is the replay of the log at startup, which restores the pages that the checkpoint may have torn.
     private(set) var recovery: CheckpointIntent?

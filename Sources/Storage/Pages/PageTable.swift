@@ -54,8 +54,8 @@ struct BaseImage: ~Copyable {
     var hash: UInt64 { storedHash.load(ordering: .acquiring) }
     /// Whether an interrupted checkpoint may have torn the page in the file.
     ///
-    /// It is cleared when log replay at startup passes that checkpoint. If the checkpoint was to truncate the page, it
-    /// is cleared only when a later checkpoint writes the page again.
+    /// The flag is cleared when log replay at startup passes that checkpoint. If the checkpoint would have truncated
+    /// the page, the flag stays set until a later checkpoint writes the page again.
     var isSuspect: Bool { storedIsSuspect.load(ordering: .relaxed) }
     /// All fields together; read this under the store's lock.
     var fields: Fields { (index, hash, isSuspect) }
