@@ -22,7 +22,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
     package var name = ""
     package var peerURLs: [String] = []
     /// A random ID of the waiting process, so that a request for an earlier process is not accepted after a restart.
-    package var sessionID: UInt64 = 0
+    package var processNonce: UInt64 = 0
     /// The cluster that the member is bootstrapping or belongs to.
     package var clusterID: UInt64 = 0
     package var challenge = Bytes()
@@ -36,7 +36,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
         try fields.field(1, &state)
         try fields.field(2, &name)
         try fields.field(3, &peerURLs)
-        try fields.field(4, &sessionID)
+        try fields.field(4, &processNonce)
         try fields.field(5, &clusterID)
         try fields.field(6, &challenge)
         try fields.field(7, &hasNoLeader)
@@ -63,8 +63,8 @@ package struct AuthenticatedRequest: FieldMessage, Hashable {
 
 /// Asks a waiting member to bootstrap a cluster with others.
 package struct BootstrapProposal: FieldMessage, Hashable {
-    /// The recipient's `ParticipantResponse.sessionID`.
-    package var sessionID: UInt64 = 0
+    /// The recipient's `ParticipantResponse.processNonce`.
+    package var processNonce: UInt64 = 0
     /// All initial members, with names and peer URLs.
     package var members: [WireMember] = []
 
@@ -72,7 +72,7 @@ package struct BootstrapProposal: FieldMessage, Hashable {
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
-        try fields.field(1, &sessionID)
+        try fields.field(1, &processNonce)
         try fields.field(2, &members)
     }
 }

@@ -31,7 +31,7 @@ package struct BootstrapParticipant: Sendable {
     package func response(challenge: Bytes) -> ParticipantResponse {
         .with {
             $0.state = proposal != nil ? .bootstrapping : hasLostData ? .lost : .waiting
-            ($0.name, $0.peerURLs, $0.sessionID) = (name, peerURLs, processNonce)
+            ($0.name, $0.peerURLs, $0.processNonce) = (name, peerURLs, processNonce)
             $0.clusterID =
                 proposal.map { ClusterIdentity.clusterID(memberIDs: $0.members.map(\.id)) } ?? 0
             $0.challenge = challenge
@@ -46,7 +46,7 @@ package struct BootstrapParticipant: Sendable {
             return "\(name) is already bootstrapping another cluster"
         }
         guard !hasLostData else { return "\(name) has lost its data: it can only join" }
-        guard proposal.sessionID == processNonce else {
+        guard proposal.processNonce == processNonce else {
             return "\(name) has restarted in the meantime: try again"
         }
         guard
@@ -158,7 +158,7 @@ package enum BootstrapStep: Equatable, Sendable {
                 Assignment(
                     index: index,
                     proposal: .with {
-                        ($0.sessionID, $0.members) = (known[index].sessionID, initialMembers)
+                        ($0.processNonce, $0.members) = (known[index].processNonce, initialMembers)
                     })
             })
     }

@@ -96,7 +96,7 @@ package struct ClusterSearch: Sendable {
                 continue
             }
             let isOther =
-                response.sessionID != participant.processNonce || response.state == .running
+                response.processNonce != participant.processNonce || response.state == .running
             if isOther { others.append(response) }
             switch response.state {
             case .running: result.running.append(index)
@@ -119,7 +119,8 @@ package struct ClusterSearch: Sendable {
                         participant.processNonce, participant.name, participant.peerURLs
                     )
                 }
-                _ = accept(.with { ($0.sessionID, $0.members) = (participant.processNonce, [own]) })
+                _ = accept(
+                    .with { ($0.processNonce, $0.members) = (participant.processNonce, [own]) })
             }
         #endif
         return result

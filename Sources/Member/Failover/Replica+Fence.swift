@@ -14,7 +14,7 @@ internal import Storage
 extension Replica {
     /// Called with each heartbeat's term; queues a fence if that term is current and requests sent in it were lost.
     func fenceIfNeeded(in term: Term) {
-        let end = now.advanced(milliseconds: formerLeaderMilliseconds)
+        let end = now.advanced(milliseconds: lateResponseMilliseconds)
         guard term == node.term, forwards.beginFence(in: term, now: now, until: end) else { return }
         var fence = ReplicaRequest(origin: .nobody, body: .txn(.empty), byteCount: 0)
         (fence.isFence, fence.expires) = (true, end)

@@ -78,11 +78,11 @@ extension Replica {
         #endif
         forwards.takeLeaseQueries(exceptTo: leader).forEach(requeue)
         forwards.leaderChanged(
-            to: leader, until: now.advanced(milliseconds: formerLeaderMilliseconds))
+            to: leader, until: now.advanced(milliseconds: lateResponseMilliseconds))
     }
 
     /// How long to wait for a former leader's response, or for the response to a fence.
-    var formerLeaderMilliseconds: UInt64 {
+    var lateResponseMilliseconds: UInt64 {
         ReplicaLimits.formerLeaderHeartbeats * settings.heartbeatMilliseconds
     }
 

@@ -16,7 +16,7 @@ extension Replica {
     }
 
     /// Notes what a message reveals about lost entries; returns false for a vote message that Raft must not see.
-    func checkRegression(_ message: Message, stamp: SenderStamp?) -> Bool {
+    func admitsAfterRegressionCheck(_ message: Message, stamp: SenderStamp?) -> Bool {
         if let entry = stamp?.lostThrough, entry != .zero,
             regression.learn(lostThrough: entry, ownLast: node.last)
         {

@@ -229,7 +229,7 @@ package final class Replica {
                 capacity.note(stamp.capacity, of: message.from, among: node.membership.members)
             }
         }
-        guard checkRegression(message, stamp: stamp) else { return }
+        guard admitsAfterRegressionCheck(message, stamp: stamp) else { return }
         // Stop if an append conflicts with a committed entry. Skip other messages, because the call copies `RaftNode`.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))

@@ -19,7 +19,7 @@ import Testing
 
     private func order(for number: UInt64, _ members: UInt64...) -> BootstrapProposal {
         .with {
-            $0.sessionID = number
+            $0.processNonce = number
             $0.members = members.map { id in
                 .with {
                     ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://10.0.0.\(id):2380"])
@@ -125,7 +125,7 @@ import Testing
     private func ordered(_ responses: [ParticipantResponse]) -> [Int]? {
         guard case .propose(let letters) = step(responses) else { return nil }
         for letter in letters {
-            #expect(letter.proposal.sessionID == responses[letter.index].sessionID)
+            #expect(letter.proposal.processNonce == responses[letter.index].processNonce)
             #expect(letter.proposal.members.map(\.name) == responses.map(\.name))
         }
         return letters.map(\.index)
@@ -136,7 +136,7 @@ import Testing
     ) -> ParticipantResponse {
         .with {
             ($0.state, $0.name, $0.clusterID) = (state, "n\(number)", cluster)
-            $0.sessionID = 100 + number
+            $0.processNonce = 100 + number
             $0.peerURLs = ["http://10.0.0.\(number):2380"]
         }
     }

@@ -24,7 +24,7 @@ import Testing
     }
 
     private let order = BootstrapProposal.with {
-        $0.sessionID = 7
+        $0.processNonce = 7
         $0.members = [2, 1].map { id in
             .with { ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://n\(id):1"]) }
         }
