@@ -84,7 +84,7 @@ struct BatchPipeline {
     private(set) var lastBegun = Tick(milliseconds: 0)
     /// The time at which the batch being executed should stop taking requests, in milliseconds since the turn began.
     private(set) var deadline: UInt64 = 0
-    private var pause = SlowBatchPause.none
+    private(set) var pause = SlowBatchPause.none
 
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }

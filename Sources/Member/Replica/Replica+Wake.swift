@@ -49,6 +49,7 @@ extension Replica {
             return wake.tick
         }
         wake.add(reads.peerWaitDeadline)
+        wake.add(pipeline.pause.nextWake(now: now))
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
         if !status.readsLocally, !hasWindow { wake.add(pipeline.nextExtraBatchAt) }
         if isSingleNode { wake.add(reads.nextRetry) }

@@ -169,12 +169,21 @@ struct RequestQueue {
     }
 
     /// Like `takeBatch`, but takes only light requests, from anywhere before the first fence.
+    ///
+    /// The remaining requests keep their order, on which `Leadership.isolatedCount` relies.
     mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
         let movable = movable
-        let light = movable.filter(\.isLight)
-        guard !light.isEmpty else { return ([], 0) }
-        items.replaceSubrange(movable.indices, with: light + movable.filter { !$0.isLight })
-        return takeBatch(countMax: min(light.count, countMax), bytesMax: bytesMax)
+        var (light, rest, bytes) = ([ReplicaRequest](), [ReplicaRequest](), 0)
+        for request in movable {
+            if request.isLight, light.count < countMax, bytes < bytesMax {
+                light.append(request)
+                bytes += request.byteCount
+            } else {
+                rest.append(request)
+            }
+        }
+        items.replaceSubrange(movable.indices, with: light + rest)
+        return (take(light.count), bytes)
     }
 
     /// The requests that may be reordered, which are those before the first fence.

@@ -27,6 +27,15 @@ enum SlowBatchPause: Equatable {
         return self != .none
     }
 
+    /// When the replica must take a turn so that the pause advances; nil if only a commit can advance it.
+    func nextWake(now: Tick) -> Tick? {
+        switch self {
+        case .none: nil
+        case .due: now.advanced(milliseconds: ReplicaLimits.slowBatchPauseMilliseconds)
+        case .until(let end): end > now ? end : nil
+        }
+    }
+
     /// Whether the time for light requests is over, but the next batch has not begun yet.
     func hasElapsed(now: Tick) -> Bool {
         if case .until(let end) = self { end <= now } else { false }

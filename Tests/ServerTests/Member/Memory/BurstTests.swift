@@ -78,6 +78,14 @@ import Testing
         return request
     }
 
+    @Test("a light batch leaves the other requests in order, so an isolated one stays at the front")
+    func lightBatch() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: [Self.put(100_000), Self.put(1), Self.put(2), Self.put(3)])
+        #expect(queue.takeLightBatch(countMax: 1, bytesMax: .max).requests.map(\.byteCount) == [1])
+        #expect(queue.takeAll().map(\.byteCount) == [100_000, 2, 3])
+    }
+
     @Test("light requests pass a burst, and heavy ones alternate with it")
     func order() {
         var queue = RequestQueue()

@@ -34,7 +34,7 @@ import Testing
         #expect(rig.pages.committedState.header.revision - before == 100)
     }
 
-    private func sendLightPut(to rig: ReplicaRig, slot: Int32) -> CallTicket {
+    private func sendLightPut(to rig: ReplicaRig, slot: UInt32) -> CallTicket {
         let ticket = CallTicket(loop: 0, slot: 1000 + slot, generation: 0)
         var request = ReplicaRequest(
             origin: .call(ticket), body: .put(PutRequest(key: "light")), byteCount: 64)
@@ -53,6 +53,7 @@ import Testing
         try #require(rig.pages.tipState.header.revision - before == 1)
         let light = sendLightPut(to: rig, slot: 0)
         rig.turn(after: 1)
+        #expect(rig.replica.nextWake.map { $0.milliseconds <= rig.now + 20 } == true)
         // The pause has elapsed, but the light write is not on the disk yet.
         rig.turn(after: 50)
         #expect(rig.pages.tipState.header.revision - before == 2)
@@ -68,7 +69,7 @@ import Testing
         let rig = try ReplicaRig.started()
         slowDown(rig)
         let slow = (0..<5).map { _ in rig.send(Self.txn(compares: 128, Self.puts(1))) }
-        for slot in Int32(0)..<100 {
+        for slot in UInt32(0)..<100 {
             _ = sendLightPut(to: rig, slot: slot)
             rig.settle(after: 10)
         }
