@@ -44,10 +44,9 @@ extension Replica {
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
             }
-            // Pause defragmentation while a snapshot pins old pages: the moved pages would soon fill
-            // `MemoryBudget.pinnedBytes` and so cancel the snapshot. Do not pause under the quota alarm, which
-            // defragmentation helps to clear. With puts refused, no writes would cancel a slow snapshot to end the
-            // pause.
+            // Pause defragmentation while a snapshot pins old pages: moving pages would soon exceed
+            // `MemoryBudget.pinnedBytes`, which cancels the snapshot. The quota alarm is the exception, because a
+            // stalled snapshot would then keep defragmentation from ever clearing the alarm.
             if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
                 background.pauseDefragmentation(now: now)
             }

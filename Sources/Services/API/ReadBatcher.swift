@@ -7,7 +7,7 @@ internal import Member
 
 /// Reads that wait for a read index; confined to an event loop.
 ///
-/// The reads of one turn share a request; the replica merges the requests of all loops (`Coalescer`).
+/// The reads of one turn share a request; the replica merges the requests of all loops (`ReadRequests`).
 struct ReadBatcher {
     struct Read {
         let call: any ServiceCall
@@ -15,7 +15,7 @@ struct ReadBatcher {
         let deadline: Tick
     }
 
-    /// The slot number in every read index ticket; `CallTable` never uses it, so such a ticket cannot match a call.
+    /// Marks the `CallTicket` of a read index request; no call has this slot, so their responses cannot be confused.
     private static let slot = UInt32.max
 
     /// The maximum number of requests in flight per loop; further reads wait and share the next request.

@@ -52,7 +52,7 @@ final class ReadTxns {
             {
                 let (call, request, _) = queue.waiting[done]
                 done += 1
-                work += Self.workMin
+                work += Self.workPerTxn
                 guard call.isOpen else { continue }
                 do throws(CallFailure) {
                     work += try read(call, request)
@@ -66,7 +66,7 @@ final class ReadTxns {
     }
 
     /// The fixed cost of a transaction, in the unit by which `KeyReader.work` measures the effort of reading.
-    private static let workMin = 1_000
+    private static let workPerTxn = 1_000
 
     /// Runs a read-only transaction on local state (Rules.md T4); returns its cost in units of `KeyReader.work`.
     private func read(
@@ -110,12 +110,12 @@ final class ReadTxns {
             }
         }
         if let failure { throw failure }
-        let isTruncated = refusal == .responseTooLarge && bytesMax < responseBytesMax
-        if isTruncated
+        let exceededReducedLimit = refusal == .responseTooLarge && bytesMax < responseBytesMax
+        if exceededReducedLimit
             || message.count <= ClientMemory.smallBytesMax
                 && !context.memory.admits(response: message.count)
         {
-            let bytes = isTruncated ? ClientMemory.smallBytesMax + 1 : message.count
+            let bytes = exceededReducedLimit ? ClientMemory.smallBytesMax + 1 : message.count
             replicaClient.whenMemoryAdmits(response: bytes, to: call) {
                 [self] () throws(CallFailure) in
                 try begin(call, request, 0)

@@ -1,9 +1,9 @@
 // PlainDatabase.swift: streams a copy of the database with all values decoded ("plain"), without a temporary file.
 // Belongs here: which pages are copied and which are replaced. Never here: pinning the state (SnapshotReader.swift).
 // Source: sqlite.org/fileformat2.html, 1.3 (header), 1.5 (freelist) and 1.8 (pointer map).
-// Stored values may be compressed, or be deltas against a value in the base tables. The copy rebuilds the table `log`,
-// which holds the values, and empties the base tables. The new tree reuses the pages of those tables and of the
-// freelist. Every page of the other tables keeps its number.
+// Stored values may be compressed, or be deltas against a full value in `value_base`. The copy rebuilds the table `log`
+// with decoded values, and empties `value_base` and `value_stale`. The new B-tree of `log` reuses the pages of these
+// three tables and of the freelist. Every page of the other tables keeps its number.
 
 /// Generates the pages of the plain SQLite file in order; confined to one thread at a time.
 final class PlainDatabase {

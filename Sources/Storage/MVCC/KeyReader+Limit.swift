@@ -1,5 +1,5 @@
 // KeyReader+Limit.swift: finds out quickly whether a range has more keys than a limit.
-// Belongs here: the bounded count. Never here: exact counts, which also need the last key (`KeyReader.countLive`).
+// Belongs here: the bounded count. Never here: exact counts (`KeyReader.countLive`).
 
 extension KeyReader {
     /// The number of rows of the key index (table `cur`) that one step counts before it calls `pause`: about 15 ms.

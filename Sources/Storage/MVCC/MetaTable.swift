@@ -9,7 +9,7 @@ public struct MetaTable {
         case formatVersion = "format"
         /// The older format to which the store is being downgraded; absent unless a downgrade is in progress.
         case formatTarget = "format_target"
-        /// The packed revision of the next value to convert to another format; absent when none is left.
+        /// The `PackedRevision` of the next value to convert to another format; absent when none is left.
         case formatCursor = "format_cursor"
         /// Present in a new cluster until its leader has chosen a format that all initial members support.
         case formatUndecided = "format_undecided"
@@ -37,15 +37,15 @@ public struct MetaTable {
         case parentTimeline = "parent_timeline"
         /// The revision at which this cluster branched from `parentTimeline`.
         case parentRevision = "parent_revision"
-        /// An upper bound on the revisions of all restores and rollbacks before the one at `parentRevision`.
+        /// Set if `parentTimeline` was itself restored or rolled back, which happened at or before this revision.
         ///
-        /// It is absent if `parentTimeline` was itself neither restored nor rolled back.
+        /// A lookup by time that ends there warns that changes may be missing.
         case earlierRestoredRevision = "earlier_restored_revision"
         /// Wall clock jumps, which make the recorded times of revisions uncertain (`ClockJumpList`); absent if none.
         case clockJumps = "clock_jumps"
         /// Where the continuous backup is written, and what operators have asked it to do; encoded by the server.
         case archive
-        /// A lower bound on the current revision, set when a restore bumps the revision past that of the newest change.
+        /// A lower bound on the current revision, set if a restore or an import leaves it above the newest change.
         case revisionFloor = "revision_floor"
         /// The desired cluster size under automatic membership; absent if none is set.
         case declaredMembers = "declared_members"

@@ -94,7 +94,7 @@ extension StoreState {
         bytes.append(databaseHash)
         bytes.append(UInt64(bitPattern: header.revision))
         bytes.append(UInt64(bitPattern: header.compactedRevision))
-        bytes.append(UInt64(bitPattern: header.packedWord))
+        bytes.append(UInt64(bitPattern: header.formatAndSpare))
     }
 
     /// Encodes the state as in `db.meta`; a snapshot transfer sends this before its chunks.
@@ -121,12 +121,13 @@ extension StoreState {
             let databaseHash = reader.integer(UInt64.self),
             let revision = reader.integer(Int64.self),
             let compactedRevision = reader.integer(Int64.self),
-            let packedWord = reader.integer(Int64.self)
+            let formatAndSpare = reader.integer(Int64.self)
         else { return nil }
         self.init(
             index: index, term: term, pageCount: pageCount, databaseHash: databaseHash,
             header: StateHeader(
-                revision: revision, compactedRevision: compactedRevision, packedWord: packedWord))
+                revision: revision, compactedRevision: compactedRevision, formatAndSpare: packedWord
+            ))
     }
 }
 

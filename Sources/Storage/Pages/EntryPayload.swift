@@ -31,7 +31,7 @@ struct EntryHeader: Equatable {
         (output + 16).storeBytes(of: databaseHash.littleEndian, as: UInt64.self)
         (output + 24).storeBytes(of: header.revision.littleEndian, as: Int64.self)
         (output + 32).storeBytes(of: header.compactedRevision.littleEndian, as: Int64.self)
-        (output + 40).storeBytes(of: header.packedWord.littleEndian, as: Int64.self)
+        (output + 40).storeBytes(of: header.formatAndSpare.littleEndian, as: Int64.self)
     }
 
     init?(_ reader: inout ByteReader) {
@@ -46,7 +46,7 @@ struct EntryHeader: Equatable {
             let databaseHash = reader.integer(UInt64.self),
             let revision = reader.integer(Int64.self),
             let compactedRevision = reader.integer(Int64.self),
-            let packedWord = reader.integer(Int64.self)
+            let formatAndSpare = reader.integer(Int64.self)
         else { return nil }
         self.rawBytes = rawBytes
         isCompressed = flags & Self.compressedFlag != 0
@@ -55,7 +55,7 @@ struct EntryHeader: Equatable {
         self.changedPages = changedPages
         self.databaseHash = databaseHash
         header = StateHeader(
-            revision: revision, compactedRevision: compactedRevision, packedWord: packedWord)
+            revision: revision, compactedRevision: compactedRevision, formatAndSpare: packedWord)
     }
 
     init(pageCount: UInt32, changedPages: UInt32, databaseHash: UInt64, header: StateHeader) {

@@ -28,15 +28,16 @@ public struct StateHeader: Equatable, Sendable {
     private static let formatShift: Int64 = 56
 
     /// The stored header's third word: `spare` in the low 56 bits, and the format version minus one in the top 8.
-    var packedWord: Int64 {
+    var formatAndSpare: Int64 {
         spare & (1 << Self.formatShift - 1) | Int64(format.version - 1) << Self.formatShift
     }
 
-    init(revision: Int64, compactedRevision: Int64, packedWord: Int64) {
-        let version = UInt8(clamping: UInt64(bitPattern: packedWord) >> Self.formatShift + 1)
+    init(revision: Int64, compactedRevision: Int64, formatAndSpare: Int64) {
+        let version = UInt8(clamping: UInt64(bitPattern: formatAndSpare) >> Self.formatShift + 1)
         self.init(
             revision: revision, compactedRevision: compactedRevision,
-            spare: packedWord & (1 << Self.formatShift - 1), format: StoreFormat(version: version))
+            spare: formatAndSpare & (1 << Self.formatShift - 1),
+            format: StoreFormat(version: version))
     }
 }
 

@@ -39,10 +39,10 @@ public final class LogStore: @unchecked Sendable {
     var savedIntent: [UInt8]?
     var segments: LogSegments
 
-    // Error state.
+    // What wakes or stops the writer and the housekeeper.
     var failure: StorageError?
     var isStopping = false
-    /// Whether an append, a new spare or a `retry` call has occurred since the last flush began.
+    /// Whether a writer that found the disk full should flush again; set by a queued write, a new spare or `retry`.
     var isRetryDue = false
     var isHousekeepingRequested = false
 
@@ -72,7 +72,7 @@ public final class LogStore: @unchecked Sendable {
         return body()
     }
 
-    /// The first entry that can be read; one past `lastIndex` if there is none.
+    /// The index at which the durable log starts, even if it is empty; queued writes do not affect it.
     public var firstIndex: UInt64 { withLock { table.base + 1 } }
 
     /// The index of the last submitted entry, durable or not.
