@@ -47,8 +47,8 @@ extension Archiver {
             case .ahead where !context.isSoleVoter:
                 // Wait longer for a chain of an older release: other members may share it and be ahead of this member.
                 let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
-                let since = context.hasLeader ? aheadSince ?? context.now : context.now
-                aheadSince = since
+                let since = context.hasLeader ? chainAheadSince ?? context.now : context.now
+                chainAheadSince = since
                 guard context.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds
                 else {
                     return
@@ -119,7 +119,7 @@ extension Archiver {
         let next = try label(of: tail.end.revision + 1)
         behindSince = next.isExact ? next.second : nil
         opened.mayNeedBase = try record().baseRequests > opened.baseRequests
-        (chain, aheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
+        (chain, chainAheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
         (ownEnd, mayBeReverted) = ((found.name, tail.end), false)
         if missingChain == found.name.text { missingChain = nil }
         report(.resumed(found.name, revision: tail.end.revision))

@@ -86,7 +86,7 @@ package final class Archiver {
     private(set) var second: Int64 = 0
     /// The chain being written; nil while this member is not the writer.
     var chain: OpenChain?
-    var aheadSince: Tick?
+    var chainAheadSince: Tick?
     /// The time of the oldest change that the chain lacked when this member resumed it; nil once caught up.
     var behindSince: Int64?
     /// The name chosen for a new chain whose creation failed, kept for the next attempt.
@@ -101,7 +101,7 @@ package final class Archiver {
     var rollbackSecond: Int64 = 0
     /// The chain that has already been reported as missing.
     var missingChain: String?
-    /// The archive's age (the total running time of its writers) at a given monotonic time, both in milliseconds.
+    /// The total running time of the archive's writers, and the monotonic clock, when this process began to count; in ms.
     var ageOrigin: (age: Int64, monotonic: Int64)?
     var nextPartAt = Tick(milliseconds: 0)
     var isRetentionDue = false
@@ -129,7 +129,7 @@ package final class Archiver {
         var isClaimed = false
         /// Whether this chain was started because the previous chain has changes that this member lacks.
         var followsRollback = false
-        /// Chains of a rival writer that may be the real cluster, so this chain must not claim to replace them.
+        /// Chains written by another copy of this cluster; either may be the original, so this chain replaces none.
         var contested: [ChainName] = []
         /// Whether an operator's request started this chain to resolve a conflict.
         var isConfirmed = false
@@ -158,7 +158,7 @@ package final class Archiver {
 
     /// The progress to report to other members; `ArchiveMonitor` fills in the writer's ID and the current lag.
     ///
-    /// The lag given here is only the age of the backlog that a previous writer left.
+    /// Until then, its lag covers only the changes that were missing when this member resumed the chain.
     package var progress: ArchiveProgress {
         .with { progress in
             progress.rpoMilliseconds = settings.rpoMilliseconds
@@ -188,7 +188,9 @@ package final class Archiver {
     }
 
     /// Forgets the open chain, so that a later step resumes a chain or starts a new one.
-    package func suspend() { (chain, aheadSince, completeAt, pathsToRemove) = (nil, nil, nil, []) }
+    package func suspend() {
+        (chain, chainAheadSince, completeAt, pathsToRemove) = (nil, nil, nil, [])
+    }
 
     /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
     ///
@@ -243,7 +245,7 @@ package final class Archiver {
         if !isEmpty {
             let since = chain?.bufferedSince ?? context.now
             chain?.bufferedSince = since
-            // Write at once if the chain lacks the archive record's last change, such as a request for a base.
+            // Write at once if `ArchiveRecord` has changed since the chain's end, as after a request for a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
                 isUrgent || isRequested || isContiguous == false
@@ -307,7 +309,7 @@ package final class Archiver {
         }
     }
 
-    /// The cluster's archive record; its `timeline` is 0 if there is no database yet.
+    /// The cluster's replicated record of its archive; empty if there is no database yet.
     func record() throws(ArchiveError) -> ArchiveRecord {
         guard pages.committedState.pageCount > 0 else { return .empty }
         return try reading(ArchiveRecord.init(storedOn:))

@@ -17,7 +17,7 @@ enum ChainResumption {
     /// The member's database had a different hash at the chain's last index.
     case diverged
 
-    /// The most entries without page changes that are skipped, going backward, to find the database hash at an index.
+    /// No-op entries carry no database hash, so the search for a hash goes back over at most this many.
     private static let skippedEntriesMax: UInt64 = 64
 
     init(

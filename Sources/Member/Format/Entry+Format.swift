@@ -24,7 +24,7 @@ extension Entry {
         if stored.kind & Self.formatMark != 0 { try format.checkSupported(in: "log") }
     }
 
-    /// The format of the state that applying the entry produces; `.plain` if the entry changes no pages.
+    /// The format of the state that applying the entry produces; `.plain` for a no-op.
     package var format: StoreFormat {
         let changes: [UInt8]? =
             switch kind {

@@ -41,8 +41,8 @@ struct PageMemory {
 
     /// Whether a stalled reader pins so much memory that no batch may start.
     ///
-    /// This is a last resort. Long reads release their versions after each step (`LoopReader.readResumable`), and a
-    /// step takes seconds only if a disk hangs or millions of keys are sorted. A leader that stays blocked for an
+    /// This is a last resort. Between steps, a long read keeps only one old version of each changed page. Only a slow
+    /// step pins more: one that waits for a hung disk or sorts millions of keys. A leader that stays blocked for an
     /// election timeout transfers leadership.
     var isBlockedByReader: Bool {
         if usage.overlayBytes >= bytesMax, usage.hasOldReader, isFull { return true }

@@ -45,15 +45,15 @@ package struct ReplicaRequest: Sendable {
     let principal: Principal
     /// When the request times out; from then on, it may be dropped from the queue.
     package var expires = Tick(milliseconds: .max)
-    /// Whether its client connection has few other requests waiting; if so, the request may use the queue's reserve.
+    /// Whether its connection is below `lightLoadRequestsMax`, so that it may use the queue's reserve, even in a burst.
     package var isLightlyLoaded = false
-    /// Whether many earlier requests of its connection were waiting when it arrived.
+    /// Whether its connection had reached `burstRequestsMin`, a much lower count; if so, the request is not light.
     package var isBurst = false
     /// The body as the client sent it; empty if this member created or changed the request.
     ///
     /// Keeping it costs nothing, because the decoded keys and values are slices of the same bytes.
     let encoded: [UInt8]
-    /// The forwarding member's term and read round when it sent the request.
+    /// The forwarding member's term, and the round of read index heartbeats that it acknowledges.
     var sent = SenderState()
     /// Whether this is a fence: a barrier that makes the leader refuse the sender's earlier forwarded requests.
     var isFence = false
@@ -107,7 +107,7 @@ package struct ReplicaRequest: Sendable {
         case auth(AuthCommand)
         /// Extends a login because its token was used (Rules.md A4).
         case loginUsed(LoginUsedRequest)
-        /// A change of API v2's tree, already authorized by the member that received it.
+        /// A change of API v2's tree, with the client's login, which the leader checks.
         case v2(V2Command)
         /// Asks for the cluster's format version, or changes it.
         case format(FormatRequest)

@@ -69,7 +69,7 @@ package final class LongRead {
     }
 
     /// Whether the response is being sent in parts from a pinned state.
-    var hasReader: Bool {
+    var isSendingWithReader: Bool {
         if case .parts(_, .some) = phase { return true }
         return false
     }
@@ -93,7 +93,7 @@ package final class LongRead {
     private static let smallLimit: Int64 = 1000
 }
 
-/// Reads that wait for a reader of their event loop, in FIFO order.
+/// Reads that wait for a reader or for memory, oldest first; small reads and snapshots never wait for memory.
 struct LongReadQueue {
     /// The maximum queue length; further reads are refused as "too many requests".
     static let countMax = 1000
@@ -153,7 +153,9 @@ struct LongReadQueue {
 
     /// Of the reads that send parts from a pinned state, the one that has gone longest without progress.
     var slowestWithReader: LongRead? {
-        sending.lazy.map(\.read).filter(\.hasReader).min { $0.lastProgress < $1.lastProgress }
+        sending.lazy.map(\.read).filter(\.isSendingWithReader).min {
+            $0.lastProgress < $1.lastProgress
+        }
     }
 
     /// Returns false if the queue is full.

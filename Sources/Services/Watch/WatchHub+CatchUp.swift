@@ -145,8 +145,8 @@ extension WatchHub {
             #if SIMULATION
                 if ServerBug.watchLosesSwitch.isPlanted { watcher.nextRevision += 1 }
             #endif
-            // The header carries the step's last revision, which in an idle store is the current one. Some clients
-            // resume after that revision when their stream breaks, as does etcd's proxy when it merges watches.
+            // Put the step's last revision in the header. Some clients, and etcd's proxy, resume after the header's
+            // revision, so the store's current one would make them skip events.
             send(events, at: next - 1, to: watcher)
             byteCount += events.byteCount
         }
