@@ -101,7 +101,7 @@ package final class Archiver {
     var rollbackSecond: Int64 = 0
     /// The chain that has already been reported as missing.
     var missingChain: String?
-    /// The total running time of the archive's writers, and the monotonic clock, when this process began to count; in ms.
+    /// The total running time of the archive's writers, and the monotonic clock, when counting began; both in ms.
     var ageOrigin: (age: Int64, monotonic: Int64)?
     var nextPartAt = Tick(milliseconds: 0)
     var isRetentionDue = false

@@ -126,7 +126,8 @@ extension StoreState {
         self.init(
             index: index, term: term, pageCount: pageCount, databaseHash: databaseHash,
             header: StateHeader(
-                revision: revision, compactedRevision: compactedRevision, formatAndSpare: packedWord
+                revision: revision, compactedRevision: compactedRevision,
+                formatAndSpare: formatAndSpare
             ))
     }
 }

@@ -55,7 +55,8 @@ struct EntryHeader: Equatable {
         self.changedPages = changedPages
         self.databaseHash = databaseHash
         header = StateHeader(
-            revision: revision, compactedRevision: compactedRevision, formatAndSpare: packedWord)
+            revision: revision, compactedRevision: compactedRevision, formatAndSpare: formatAndSpare
+        )
     }
 
     init(pageCount: UInt32, changedPages: UInt32, databaseHash: UInt64, header: StateHeader) {

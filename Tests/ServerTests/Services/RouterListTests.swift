@@ -51,7 +51,7 @@ import Transport
     }
 
     private func hasReader(_ call: FakeCall) -> Bool {
-        if case .read(let read) = call.work { read.hasReader } else { false }
+        if case .read(let read) = call.work { read.isSendingWithReader } else { false }
     }
 
     // kube-apiserver asks for keys that are not there to learn whether the server lives, and waits two seconds.
