@@ -113,7 +113,7 @@ package final class AuthState {
 
     /// Rejects a caller that is not a current user, and returns its current permissions.
     ///
-    /// Used for leases. As in etcd, the auth revision is ignored: otherwise any auth change could make a renewal fail,
+    /// As in etcd, the auth revision is ignored: otherwise any auth change could make a renewal fail,
     /// and a lock holder would lose its lock.
     package func checkUser(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }

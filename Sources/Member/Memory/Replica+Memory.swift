@@ -57,7 +57,7 @@ extension Replica {
         } while !rest.isEmpty && previous.index <= node.last.index
     }
 
-    /// Whether entries belong to a batch that is too large for this member, and must not be accepted now.
+    /// Returns whether to refuse entries whose batch is too large for this member; may start fetching a snapshot.
     private func defersOversized(
         _ entries: [Entry], after previous: EntryID, commit: LogIndex, in message: Message
     ) -> Bool {
@@ -76,7 +76,7 @@ extension Replica {
         return decision != .accept
     }
 
-    /// The first entry at which a batch exceeds twice the size that this member would propose; nil if there is none.
+    /// The first entry that takes its batch past twice this member's own limit on batches; nil if there is none.
     private func firstOversized(of entries: [Entry], after previous: EntryID) -> EntryID? {
         guard !entries.isEmpty else { return nil }
         var (pageBytes, entryBytes, term) = (0, 0, previous.term)

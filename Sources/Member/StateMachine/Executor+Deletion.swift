@@ -92,7 +92,7 @@ extension Executor {
         responseBytesSoFar: Int
     ) throws(RequestFailure) {
         // All other writes wait for this check, so try counting first, which is several times faster than scanning.
-        // Do not count long keys: they reach the byte limit before the key limit, and only a scan can stop there.
+        // Skip that shortcut for long keys: they reach the byte limit first, and only the scan can stop there.
         if !chunk.hasLongKeys, keysMax > ReplicaLimits.changesPerBatchMax,
             try hasMoreKeys(than: keysMax, in: request.bounds)
         {
@@ -158,7 +158,7 @@ extension Executor {
                 key: key.detached, value: Bytes(), record: tombstone, previous: record.revision))
     }
 
-    /// How many changes the deletion of a key counts as.
+    /// The work of deleting `key`, in units of one key change; a long key costs more.
     static func changes(deleting key: Bytes) -> Int {
         1 + key.count / ReplicaLimits.keyBytesPerChange
     }

@@ -8,7 +8,7 @@ struct OpenBatch {
     /// The time that all requests of the batch use.
     let now: Tick
     let term: Term
-    /// The log index that the batch will have.
+    /// The log index of the batch's first entry.
     let logIndex: LogIndex
     /// The bytes in use in the published state of the database, for the quota check.
     let bytesInUse: Int64
@@ -68,7 +68,7 @@ struct OpenBatch {
         operations.putBytes += bytes
     }
 
-    /// Counts deletions: one for a range, however many keys are in it.
+    /// Counts deletions for the metrics; a DeleteRange counts once, whatever its size.
     mutating func countDeletions(_ count: Int = 1) { operations.deletes += count }
 
     mutating func countRange() { operations.ranges += 1 }

@@ -1,7 +1,7 @@
 // LeaderWatch.swift: fails calls that require a leader when there is none, or when this member is stalled.
 // Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
-// Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. The error matters: Go's
-// client abandons a watch after "no leader", but resumes it on another member after any other Unavailable status.
+// Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. Its watches end with
+// `EtcdError.stopped`, because Go's client then resumes them on another member, which it does not after "no leader".
 
 internal import Etcd
 internal import Member
@@ -72,7 +72,7 @@ final class LeaderWatch {
         return calls
     }
 
-    /// Cancels all watches for as long as this member is stalled, because they would receive no events.
+    /// While this member is stalled, ends all watches, which would get no events, and all tracked calls but keepalives.
     ///
     /// A new watch that does not require a leader is accepted, and canceled within an election timeout. Refusing it at
     /// once would make a client with no other endpoint retry in a tight loop.
