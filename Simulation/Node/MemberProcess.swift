@@ -126,10 +126,8 @@ final class MemberProcess: MemberHost {
         settings.hasAutomaticMembership = setup.hasAutomaticMembership
         #if SIMULATION
             settings.isFirstRelease = setup.isUpgraded && number == 1
-            if settings.isFirstRelease {
-                settings.executor.acceptedFormat = .plain
-                settings.readClocks = nil
-            }
+            if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
+            if settings.isFirstRelease { settings.readClocks = nil }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
