@@ -162,11 +162,12 @@ package final class PeerDirectory {
     }
 
     private func localState(_ identity: Identity) -> Supersession.LocalState {
+        // Peers can connect before the member table is loaded, and until then a grown cluster looks like a single node.
         Supersession.LocalState(
             identity: identity, members: rows, removed: removed,
-            isSoleInitialMember: initialMemberCount == 1 || migratedAsSingleNode,
-            beganEmpty: beganEmpty,
-            incarnation: status.incarnation,
+            isSoleInitialMember: (initialMemberCount == 1 || migratedAsSingleNode)
+                && (hasLoadedMemberTable || beganEmpty),
+            beganEmpty: beganEmpty, incarnation: status.incarnation,
             leadsAsSoleVoter: hasLoadedMemberTable && status.readsLocally
                 && !status.hasLocalCorruption)
     }

@@ -4,6 +4,7 @@
 import Calls
 import Raft
 import Storage
+import TestSupport
 import Testing
 
 @testable import Etcd
@@ -69,6 +70,21 @@ import Testing
             Self.alone { ($0.beganEmpty, $0.incarnation) = (false, 0) },
         ]
         for own in states { #expect(evidence(Self.hello(), own) == nil) }
+    }
+
+    @Test("a restarted member judges a peer only once it has loaded its member table")
+    func beforeMemberTable() throws {
+        let rig = try ReplicaRig.started()
+        for _ in 0..<3 { _ = rig.ask(.put(PutRequest(key: "k", value: "v"))) }
+        let restarted = try ReplicaRig(disk: rig.disk.afterCrash(.everything))
+        let status = SharedStatus()
+        status.incarnation = 0xB
+        let directory = PeerDirectory(
+            StoredIdentity(Self.identity, initialMembers: [Self.row(1)]),
+            beginningWith: restarted.store, status: status)
+        #expect(directory.detectSupersession(Self.hello(), by: Self.identity) == nil)
+        directory.set([Self.row(1)], removed: [])
+        #expect(directory.detectSupersession(Self.hello(), by: Self.identity) != nil)
     }
 
     @Test("a member without data, a joining one and a removed one are no evidence")
