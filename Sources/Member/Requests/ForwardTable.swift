@@ -161,10 +161,13 @@ struct ForwardTable {
         let reserve =
             isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
+        // The smallest writes have slots of their own, because a flood of larger light requests can fill the others.
+        let slots =
+            request.byteCount <= ClientMemory.tinyBytesMax ? 2 * Self.bypassMax : Self.bypassMax
         // Count a large request as at most half a window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow
-                ? bypassCount < Self.bypassMax
+                ? bypassCount < slots
                 : target.byteCount + min(request.cost, share / 2) <= share)
             && byteCount + heldBytes + request.cost <= ReplicaLimits.forwardedBytesMax
         return target.count < ReplicaLimits.forwardedRequestsMax + reserve

@@ -174,8 +174,13 @@ struct RequestQueue {
     mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
         let movable = movable
         var (light, rest, bytes) = ([ReplicaRequest](), [ReplicaRequest](), 0)
+        // The smallest writes go first, because a flood of larger light requests would outlast the pause.
+        let hasTiny = movable.contains { $0.isLight && $0.byteCount <= ClientMemory.tinyBytesMax }
+        let sizeMax = hasTiny ? ClientMemory.tinyBytesMax : .max
         for request in movable {
-            if request.isLight, light.count < countMax, bytes < bytesMax {
+            if request.isLight, request.byteCount <= sizeMax, light.count < countMax,
+                bytes < bytesMax
+            {
                 light.append(request)
                 bytes += request.byteCount
             } else {

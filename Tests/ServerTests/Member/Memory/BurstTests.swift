@@ -78,12 +78,12 @@ import Testing
         return request
     }
 
-    @Test("a light batch leaves the other requests in order, so an isolated one stays at the front")
+    @Test("a light batch takes the smallest writes first, and leaves the other requests in order")
     func lightBatch() {
         var queue = RequestQueue()
-        queue.append(contentsOf: [Self.put(100_000), Self.put(1), Self.put(2), Self.put(3)])
+        queue.append(contentsOf: [100_000, 15_000, 1, 2].map { Self.put($0) })
         #expect(queue.takeLightBatch(countMax: 1, bytesMax: .max).requests.map(\.byteCount) == [1])
-        #expect(queue.takeAll().map(\.byteCount) == [100_000, 2, 3])
+        #expect(queue.takeAll().map(\.byteCount) == [100_000, 15_000, 2])
     }
 
     @Test("light requests pass a burst, and heavy ones alternate with it")
@@ -153,7 +153,7 @@ import Testing
     func window() throws {
         var table = ForwardTable(seed: 1)
         table.setTarget(to: 1, windowBytes: ReplicaLimits.forwardedUnacknowledgedBytesMax)
-        let (burst, light) = (Self.put(1, isBurst: true), Self.put(1))
+        let (burst, light) = (Self.put(1, isBurst: true), Self.put(15_000))
         let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
         #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
         while table.admits(burst) { _ = table.add(burst, leader: 1) }
@@ -162,6 +162,7 @@ import Testing
             passed.append(table.add(light, leader: 1, bypassesWindow: true).sequence)
         }
         try #require(passed.count == 64)
+        #expect(table.admits(Self.put(1), bypassesWindow: true))
         _ = table.take(passed[0])
         #expect(table.admits(light, bypassesWindow: true))
     }
