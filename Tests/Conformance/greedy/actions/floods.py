@@ -31,7 +31,8 @@ def keepalive_floods(job: Job) -> None:
             channel.pump(seconds=0.001)
     for call in calls:
         if call.error:
-            job.count(call.error)
+            # A flood can read its responses too slowly, and the member then cancels it like any slow stream.
+            job.count(call.error, is_explained=call.error.text == "RST_STREAM with code 2")
 
 
 def light_write_floods(job: Job) -> None:
