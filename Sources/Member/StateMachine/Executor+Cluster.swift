@@ -4,6 +4,7 @@
 // Source: Rules.md K1-K7, K9, G4, G17. The tables and Raft's configuration change in one entry, so they can't differ.
 
 package import Etcd
+internal import Raft
 package import Storage
 
 extension Executor {
@@ -17,15 +18,14 @@ extension Executor {
             try rules.checkAdding(isLearner: request.isLearner)
         }
         guard members.count < ClusterLimits.membersMax else { throw .refused(.notCapable) }
-        let id = ClusterIdentity.addedMemberID(peerURLs: request.peerURLs, nonce: nonce)
-        try refuseUsedID(id)
+        let id = try unusedID(peerURLs: request.peerURLs, nonce: nonce)
         try refuseUsedURLs(request.peerURLs, except: nil)
         if request.isLearner { try refuseTooManyLearners(members) }
         // A new member starts without a vote (K4). It cannot start until its addition is committed, so if that commit
         // needed its vote, the cluster would deadlock.
         try write(
             MemberRow(
-                id: id, name: "", peerURLs: request.peerURLs, clientURLs: [],
+                id: id.rawValue, name: "", peerURLs: request.peerURLs, clientURLs: [],
                 role: request.isLearner ? .learner : .joining))
         return memberAddResponse(try member(id))
     }
@@ -36,35 +36,34 @@ extension Executor {
     ) throws(RequestFailure) -> [UInt8] {
         try checkIfStrict { rules throws(EtcdError) in try rules.checkJoining() }
         guard members.count < ClusterLimits.membersMax else { throw .refused(.notCapable) }
-        let id = ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: nonce)
-        try refuseUsedID(id)
+        let id = try unusedID(peerURLs: peerURLs, nonce: nonce)
         try refuseUsedURLs(peerURLs, except: nil)
         let row = MemberRow(
-            id: id, name: name, peerURLs: peerURLs, clientURLs: [], role: .learner)
+            id: id.rawValue, name: name, peerURLs: peerURLs, clientURLs: [], role: .learner)
         try write(row)
         return memberAddResponse(row)
     }
 
     func removeMember(_ request: MemberRemoveRequest) throws(RequestFailure) -> [UInt8] {
-        let row = try member(request.id)
+        let row = try member(MemberID(request.id))
         guard row.isLearner || members.contains(where: { !$0.isLearner && $0.id != row.id }) else {
             throw .refused(.notEnoughStartedMembers)
         }
         try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(row.member) }
-        try storing { () throws(StorageError) in try memberRegistry.remove(row.id) }
+        try storing { () throws(StorageError) in try memberRegistry.remove(row.member) }
         return memberListResponse()
     }
 
     func updateMember(_ request: MemberUpdateRequest) throws(RequestFailure) -> [UInt8] {
-        var row = try member(request.id)
-        try refuseUsedURLs(request.peerURLs, except: row.id)
+        var row = try member(MemberID(request.id))
+        try refuseUsedURLs(request.peerURLs, except: row.member)
         row.peerURLs = request.peerURLs
         try write(row)
         return memberListResponse()
     }
 
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
-        var row = try member(request.id)
+        var row = try member(MemberID(request.id))
         guard row.isLearner else { throw .refused(.memberNotLearner) }
         // A member must publish its client URLs before it may vote. Without them, `BootstrapPlan` assumes that it never
         // started, and would let it start again under its old id after losing its disk.
@@ -79,7 +78,7 @@ extension Executor {
 
     /// Stores the name and client URLs that a member publishes at startup (K9), unless they are unchanged.
     func publishMember(_ request: PublishMemberRequest) throws(RequestFailure) -> [UInt8] {
-        let known = try member(request.id)
+        let known = try member(MemberID(request.id))
         var row = known
         row.name = request.name
         row.clientURLs = request.clientURLs
@@ -95,7 +94,7 @@ extension Executor {
     func replaceMember(
         _ request: MemberReplaceRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
-        let old = try member(request.oldID)
+        let old = try member(MemberID(request.oldID))
         guard old.member != identity.member, clusterView().contact(with: old.member) == .none else {
             throw .refused(.memberExists)
         }
@@ -104,13 +103,12 @@ extension Executor {
         #endif
         // The replacement does not vote yet, so the quorum check is the same as for removing the old member.
         try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(old.member) }
-        let id = ClusterIdentity.addedMemberID(peerURLs: old.peerURLs, nonce: nonce)
-        try refuseUsedID(id)
+        let id = try unusedID(peerURLs: old.peerURLs, nonce: nonce)
         let row = MemberRow(
-            id: id, name: request.name, peerURLs: old.peerURLs, clientURLs: [],
+            id: id.rawValue, name: request.name, peerURLs: old.peerURLs, clientURLs: [],
             role: old.role == .voter ? .joining : old.role)
         try storing { () throws(StorageError) in
-            try memberRegistry.remove(old.id)
+            try memberRegistry.remove(old.member)
             try memberRegistry.set(row)
         }
         return memberAddResponse(row)
@@ -131,22 +129,22 @@ extension Executor {
         }
     }
 
-    private func member(_ id: UInt64) throws(RequestFailure) -> MemberRow {
+    private func member(_ id: MemberID) throws(RequestFailure) -> MemberRow {
         guard let row = memberRegistry[id] else { throw .refused(.memberNotFound) }
         return row
     }
 
-    // A removed id is never reused (K5, G18).
-    private func refuseUsedID(_ id: UInt64) throws(RequestFailure) {
+    /// Derives a new member's id, and refuses one that is in use or was removed (K5, G18).
+    private func unusedID(peerURLs: [String], nonce: UInt64) throws(RequestFailure) -> MemberID {
+        let id = MemberID(ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: nonce))
         let isRemoved = try storing { () throws(StorageError) in try memberRegistry.wasRemoved(id) }
         guard !isRemoved else { throw .refused(.memberNotFound) }
-        guard id != 0, memberRegistry[id] == nil else { throw .refused(.memberExists) }
+        guard id != .nobody, memberRegistry[id] == nil else { throw .refused(.memberExists) }
+        return id
     }
 
-    private func refuseUsedURLs(
-        _ urls: [String], except own: UInt64?
-    ) throws(RequestFailure) {
-        for row in members where row.id != own {
+    private func refuseUsedURLs(_ urls: [String], except own: MemberID?) throws(RequestFailure) {
+        for row in members where row.member != own {
             guard !row.peerURLs.contains(where: urls.contains) else {
                 throw .refused(.peerURLExists)
             }

@@ -3,6 +3,7 @@
 // the published members (PublishedMembers.swift).
 // Source: Rules.md K1, K5.
 
+internal import Raft
 internal import Storage
 
 struct MemberRegistry {
@@ -21,10 +22,12 @@ struct MemberRegistry {
 
     mutating func beginBatch() { hasChanged = false }
 
-    subscript(id: UInt64) -> MemberRow? { rows.first { $0.id == id } }
+    subscript(id: MemberID) -> MemberRow? { rows.first { $0.member == id } }
 
     /// Returns whether this id belonged to a removed member; such an id is never reused.
-    func wasRemoved(_ id: UInt64) throws(StorageError) -> Bool { try removed.contains(id) }
+    func wasRemoved(_ id: MemberID) throws(StorageError) -> Bool {
+        try removed.contains(id.rawValue)
+    }
 
     mutating func set(_ row: MemberRow) throws(StorageError) {
         try table.set(row)
@@ -32,9 +35,9 @@ struct MemberRegistry {
     }
 
     /// Removes a member permanently.
-    mutating func remove(_ id: UInt64) throws(StorageError) {
-        try table.remove(id)
-        try removed.add(id)
+    mutating func remove(_ id: MemberID) throws(StorageError) {
+        try table.remove(id.rawValue)
+        try removed.add(id.rawValue)
         try reload()
     }
 

@@ -2,6 +2,7 @@
 // Belongs here: the rules alone. Never here: which changes are allowed (ExecutorClusterTests.swift).
 // Source: Rules.md K1, K5.
 
+import Raft
 import Storage
 import Testing
 
