@@ -1,6 +1,7 @@
 // MigrationAgent+Pages.swift: builds, fetches and adopts the pages converted from etcd data.
 // Belongs here: their content and timing. Never here: whose pages are chosen (Member/Migration).
 
+import Raft
 import Storage
 
 @testable import Etcd
@@ -23,7 +24,7 @@ extension MigrationAgent {
             guard let image = makePages() else { return }
             _ = change { $0.didBuild(image, at: tick) }
         case .fetch(let image, from: let member):
-            guard let source = world.nodes.first(where: { $0.identity.memberID == member }),
+            guard let source = world.nodes.first(where: { $0.identity.member == member }),
                 source.migration?.vote?.state.image == image,
                 world.network.isOpen(from: source.machine, to: node.machine)
             else { return }

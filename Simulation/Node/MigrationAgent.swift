@@ -53,7 +53,7 @@ final class MigrationAgent {
             (self.directory, self.files) = (directory, files)
             vote = MigrationVote(
                 identity: etcdData.identity(of: node),
-                voters: etcdData.rows.filter { $0.role == .voter }.map(\.id),
+                voters: etcdData.rows.filter { $0.role == .voter }.map(\.member),
                 state: try files.state() ?? MigrationState(etcdData.outline), seed: random.next(),
                 now: tick)
             schedule(after: 1)

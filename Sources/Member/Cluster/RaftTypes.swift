@@ -29,6 +29,10 @@ extension PeerHello {
     package var sender: MemberID { MemberID(from) }
 }
 
+extension MigrationRequest {
+    package var sender: MemberID { MemberID(from) }
+}
+
 extension Identity {
     package var member: MemberID { MemberID(memberID) }
 }

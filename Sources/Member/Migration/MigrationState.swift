@@ -10,6 +10,7 @@
 //   founded SHA256                    the digest of the image on which the cluster runs
 
 internal import Etcd
+internal import Raft
 
 /// The database that the migrated cluster starts from.
 package struct MigrationImage: FieldMessage, Hashable {
@@ -83,14 +84,14 @@ package struct MigrationState: Equatable, Sendable {
     package var outline = EtcdLogOutline()
     /// The newest ballot (election term) that this member has joined; older `vote` and `hold` requests are rejected.
     var ballot: UInt64 = 0
-    /// The member that this one voted for in `ballot`; 0 for none.
-    var vote: UInt64 = 0
+    /// The member that this one voted for in `ballot`; `nobody` for none.
+    var vote = MemberID.nobody
     /// The complete, durable image that this member holds, if any.
     package var image: MigrationImage?
     /// The ballot in which `image` was accepted.
     var imageBallot: UInt64 = 0
     /// The voters in the log from which `image` was built; empty if the local log has the same voters.
-    var imageVoters: [UInt64] = []
+    var imageVoters: [MemberID] = []
     /// The digest of the image on which the cluster runs; empty until the migration is complete.
     package var finalDigest = ""
     /// The log position from which the final image (or else `image`) was built; nil if an earlier release omitted it.
@@ -139,7 +140,7 @@ package struct MigrationState: Equatable, Sendable {
             guard let ballot = UInt64(values[0]), let vote = UInt64(values[1], radix: 16) else {
                 return false
             }
-            (self.ballot, self.vote) = (ballot, vote)
+            (self.ballot, self.vote) = (ballot, MemberID(vote))
         case ("pages", 3):
             guard let ballot = UInt64(values[0]), let byteCount = UInt64(values[1]),
                 MigrationImage.isDigest(values[2])
@@ -147,7 +148,7 @@ package struct MigrationState: Equatable, Sendable {
             image = MigrationImage(digest: values[2], byteCount: byteCount)
             imageBallot = ballot
         case ("voters", 1...):
-            imageVoters = values.compactMap { UInt64($0, radix: 16) }
+            imageVoters = values.compactMap { UInt64($0, radix: 16) }.map(MemberID.init)
             return imageVoters.count == values.count
         case ("founded", 1) where MigrationImage.isDigest(values[0]): finalDigest = values[0]
         default: return false

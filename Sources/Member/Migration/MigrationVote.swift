@@ -24,7 +24,7 @@
 //    no image that lacks an entry which it knows to be committed (`MigrationSource`).
 
 package import Etcd
-internal import Raft
+package import Raft
 
 /// One member's state in the election that migrates an etcd cluster.
 package struct MigrationVote: Sendable {
@@ -33,14 +33,14 @@ package struct MigrationVote: Sendable {
         /// Build an image from this member's data, then call `didBuild`.
         case build
         /// Fetch an image from a member, then call `didFetch`.
-        case fetch(MigrationImage, from: UInt64)
+        case fetch(MigrationImage, from: MemberID)
     }
 
     private enum Phase: Equatable, Sendable {
         case preCandidate
         case candidate(until: Tick)
         case elected
-        case following(UInt64, until: Tick)
+        case following(MemberID, until: Tick)
     }
 
     /// The minimum time to wait for an election to finish, or for a message from the elected member.
@@ -50,26 +50,26 @@ package struct MigrationVote: Sendable {
 
     package let identity: Identity
     /// The voters according to this member's log.
-    private let ownVoters: [UInt64]
+    private let ownVoters: [MemberID]
     private let began: Tick
     private var generator: SeededGenerator
     package private(set) var state: MigrationState
     private var phase = Phase.preCandidate
     /// The members that granted the current phase's request, including this one.
-    private var votes: Set<UInt64> = []
+    private var votes: Set<MemberID> = []
     /// The highest ballot seen in any message.
     private var ballotSeen: UInt64 = 0
     private var pendingFetch:
-        (image: MigrationImage, from: UInt64, voters: [UInt64], source: MigrationSource?)?
+        (image: MigrationImage, from: MemberID, voters: [MemberID], source: MigrationSource?)?
     /// The latest rejection from each peer.
-    package private(set) var rejections: [UInt64: MigrationResponse] = [:]
+    package private(set) var rejections: [MemberID: MigrationResponse] = [:]
 
     /// - Parameters:
     ///   - voters: the cluster's voters according to this member's log.
     ///   - state: the persisted state, or an initial state with only the log outline.
     ///   - seed: randomizes the election timeouts.
     package init(
-        identity: Identity, voters: [UInt64], state: MigrationState, seed: UInt64, now: Tick
+        identity: Identity, voters: [MemberID], state: MigrationState, seed: UInt64, now: Tick
     ) {
         self.identity = identity
         ownVoters = voters
@@ -80,7 +80,7 @@ package struct MigrationVote: Sendable {
         if state.finalDigest.isEmpty { becomePreCandidate(at: now) }
     }
 
-    private var voters: [UInt64] { state.imageVoters.isEmpty ? ownVoters : state.imageVoters }
+    private var voters: [MemberID] { state.imageVoters.isEmpty ? ownVoters : state.imageVoters }
 
     package var majority: Int { voters.count / 2 + 1 }
 
@@ -128,7 +128,8 @@ package struct MigrationVote: Sendable {
     package mutating func receive(
         _ response: MigrationResponse, to request: MigrationRequest, at now: Tick
     ) {
-        rejections[response.from] = response.isGranted ? nil : response
+        let sender = MemberID(response.from)
+        rejections[sender] = response.isGranted ? nil : response
         guard !isComplete, response.clusterID == identity.clusterID else { return }
         ballotSeen = max(ballotSeen, response.ballot)
         guard response.finalDigest.isEmpty else {
@@ -148,14 +149,14 @@ package struct MigrationVote: Sendable {
             }
             return
         }
-        guard isCounted(response.from) else { return }
+        guard isCounted(sender) else { return }
         switch (phase, request.kind) {
         case (.preCandidate, .preVote): break
         case (.candidate, .vote) where request.ballot == state.ballot: break
         case (.elected, .hold) where request.ballot == state.ballot && request.image != nil: break
         default: return
         }
-        votes.insert(response.from)
+        votes.insert(sender)
         advance(at: now)
     }
 
@@ -164,7 +165,7 @@ package struct MigrationVote: Sendable {
         guard phase == .elected, !holdsCurrentImage else { return }
         if state.image != image { state.source = MigrationSource(state.outline) }
         hold(image, voters)
-        votes = [identity.memberID]
+        votes = [identity.member]
         advance(at: now)
     }
 
@@ -176,14 +177,14 @@ package struct MigrationVote: Sendable {
         self.pendingFetch = nil
     }
 
-    private mutating func hold(_ image: MigrationImage, _ voters: [UInt64]) {
+    private mutating func hold(_ image: MigrationImage, _ voters: [MemberID]) {
         state.image = image
         state.imageBallot = state.ballot
         state.imageVoters = voters == ownVoters ? [] : voters
     }
 
     /// Whether a member's response counts toward the majority; learners follow requests but have no vote.
-    private func isCounted(_ member: UInt64) -> Bool {
+    private func isCounted(_ member: MemberID) -> Bool {
         #if SIMULATION
             if ServerBug.takeoverCountsLearners.isPlanted { return true }
         #endif
@@ -198,7 +199,7 @@ package struct MigrationVote: Sendable {
     /// that log lacks a membership change, a member of that majority has the change and refuses to vote. To keep
     /// outsiders out, the check demands the checksum of an entry that is committed in this member's log.
     package func isContinued(by request: MigrationRequest) -> Bool {
-        request.clusterID == identity.clusterID && request.from != identity.memberID
+        request.clusterID == identity.clusterID && request.sender != identity.member
             && state.outline.isContinued(by: request.outline)
     }
 
@@ -276,7 +277,7 @@ package struct MigrationVote: Sendable {
         let (own, theirs) = (Self.rank(state), Self.rank(request))
         guard isUpToDate(request) else { return .ahead }
         let defersToSender =
-            own < theirs || identity.memberID < request.from || !voters.contains(identity.memberID)
+            own < theirs || identity.member < request.sender || !voters.contains(identity.member)
             || now.since(began) > Self.tieBreakMilliseconds
         return defersToSender ? nil : .promised
     }
@@ -284,10 +285,11 @@ package struct MigrationVote: Sendable {
     private mutating func vote(
         for request: MigrationRequest, at now: Tick
     ) -> MigrationResponse.Rejection? {
-        let isFree = request.ballot == state.ballot && [0, request.from].contains(state.vote)
+        let isFree =
+            request.ballot == state.ballot && [.nobody, request.sender].contains(state.vote)
         guard request.ballot > state.ballot || isFree else { return .promised }
         guard isUpToDate(request) else { return .ahead }
-        follow(request.from, ballot: request.ballot, at: now)
+        follow(request.sender, ballot: request.ballot, at: now)
         return nil
     }
 
@@ -296,7 +298,7 @@ package struct MigrationVote: Sendable {
         _ request: MigrationRequest, at now: Tick
     ) -> MigrationResponse.Rejection? {
         guard request.ballot >= state.ballot else { return .promised }
-        follow(request.from, ballot: request.ballot, at: now)
+        follow(request.sender, ballot: request.ballot, at: now)
         guard let image = request.image, MigrationImage.isDigest(image.digest) else {
             return .promised
         }
@@ -304,12 +306,12 @@ package struct MigrationVote: Sendable {
             state.imageBallot = state.ballot
             return nil
         }
-        let voters = request.voters.compactMap { UInt64($0, radix: 16) }
-        pendingFetch = (image, request.from, voters, request.source)
+        let voters = request.voters.compactMap { UInt64($0, radix: 16) }.map(MemberID.init)
+        pendingFetch = (image, request.sender, voters, request.source)
         return .promised
     }
 
-    private mutating func follow(_ member: UInt64, ballot: UInt64, at now: Tick) {
+    private mutating func follow(_ member: MemberID, ballot: UInt64, at now: Tick) {
         if ballot > state.ballot { pendingFetch = nil }
         (state.ballot, state.vote) = (ballot, member)
         ballotSeen = max(ballotSeen, ballot)
@@ -330,20 +332,20 @@ package struct MigrationVote: Sendable {
     private mutating func becomePreCandidate(at now: Tick) {
         phase = .preCandidate
         pendingFetch = nil
-        votes = voters.contains(identity.memberID) ? [identity.memberID] : []
+        votes = voters.contains(identity.member) ? [identity.member] : []
         advance(at: now)
     }
 
     /// Moves to the next phase if a majority has granted the current request.
     private mutating func advance(at now: Tick) {
-        guard !isComplete, voters.contains(identity.memberID), votes.count >= majority else {
+        guard !isComplete, voters.contains(identity.member), votes.count >= majority else {
             return
         }
         switch phase {
         case .preCandidate:
             ballotSeen += 1
-            (state.ballot, state.vote) = (ballotSeen, identity.memberID)
-            votes = [identity.memberID]
+            (state.ballot, state.vote) = (ballotSeen, identity.member)
+            votes = [identity.member]
             phase = .candidate(until: now.advanced(milliseconds: randomizedTimeout()))
             advance(at: now)
         case .candidate:
@@ -375,15 +377,7 @@ package struct MigrationVote: Sendable {
     // MARK: ranking candidates
 
     /// How up to date a member is: first by its image's ballot, then by the last entry of its log.
-    private struct Rank: Comparable {
-        let ballot: UInt64
-        let term: UInt64
-        let index: UInt64
-
-        static func < (left: Rank, right: Rank) -> Bool {
-            (left.ballot, left.term, left.index) < (right.ballot, right.term, right.index)
-        }
-    }
+    private typealias Rank = (ballot: UInt64, term: Term, index: LogIndex)
 
     private func isUpToDate(_ request: MigrationRequest) -> Bool {
         #if SIMULATION
@@ -393,15 +387,12 @@ package struct MigrationVote: Sendable {
     }
 
     private static func rank(_ state: MigrationState) -> Rank {
-        Rank(
-            ballot: state.image == nil ? 0 : state.imageBallot, term: state.outline.lastTerm,
-            index: state.outline.last)
+        let ballot = state.image == nil ? 0 : state.imageBallot
+        return (ballot, Term(state.outline.lastTerm), LogIndex(state.outline.last))
     }
 
     private static func rank(_ request: MigrationRequest) -> Rank {
-        Rank(
-            ballot: request.imageBallot, term: request.outline.lastTerm,
-            index: request.outline.last)
+        (request.imageBallot, Term(request.outline.lastTerm), LogIndex(request.outline.last))
     }
 }
 

@@ -75,9 +75,8 @@ struct MigrationAgreement {
     ) throws(CommandError) -> MigrationState {
         var generator = SystemRandomNumberGenerator()
         let vote = MigrationVote(
-            identity: identity, voters: members.filter { $0.role == .voter }.map(\.id),
-            state: state, seed: generator.next(),
-            now: MonotonicClock.now)
+            identity: identity, voters: members.filter { $0.role == .voter }.map(\.member),
+            state: state, seed: generator.next(), now: MonotonicClock.now)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer {
             group.shutdownGracefully { [logger] error in

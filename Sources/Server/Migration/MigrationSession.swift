@@ -7,6 +7,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import Offline
+internal import Raft
 internal import Storage
 internal import Transport
 
@@ -18,9 +19,9 @@ final class MigrationSession: @unchecked Sendable {
     /// The error from persisting the vote; once it is set, this member sends no further votes or requests.
     private var failure: StorageError?
     /// Members that have been notified that the cluster is bootstrapped.
-    private var notified: Set<UInt64> = []
+    private var notified: Set<MemberID> = []
     /// Members at whose address the old server still runs.
-    private var unreplaced: Set<UInt64> = []
+    private var unreplaced: Set<MemberID> = []
     /// The members listed in this member's log and image, plus any that proved they were added later.
     private var members: [MemberRow]
     private let identity: Identity
@@ -45,7 +46,7 @@ final class MigrationSession: @unchecked Sendable {
         self.vote = vote
         identity = vote.identity
         self.members = members
-        peerURLs = members.first { [identity] in $0.id == identity.memberID }?.peerURLs ?? []
+        peerURLs = members.first { [identity] in $0.member == identity.member }?.peerURLs ?? []
         self.files = files
         // Failed polls are frequent and expected; `report` periodically logs what this member is waiting for.
         var quietClient = client
@@ -58,7 +59,7 @@ final class MigrationSession: @unchecked Sendable {
     private var others: [MemberRow] {
         monitor.lock()
         defer { monitor.unlock() }
-        return members.filter { $0.id != identity.memberID }
+        return members.filter { $0.member != identity.member }
     }
 
     /// Takes part in the vote until the cluster is bootstrapped; returns this member's final vote state.
@@ -67,15 +68,15 @@ final class MigrationSession: @unchecked Sendable {
     func run(
         makeImage: () throws(CommandError) -> MigrationImage
     ) throws(CommandError) -> MigrationState {
-        var pollers: [UInt64: SystemThread] = [:]
+        var pollers: [MemberID: SystemThread] = [:]
         defer {
             stopping.trigger()
             for poller in pollers.values { poller.join() }
         }
         var nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
         while true {
-            for row in others where pollers[row.id] == nil {
-                pollers[row.id] = SystemThread { [self] in poll(row) }
+            for row in others where pollers[row.member] == nil {
+                pollers[row.member] = SystemThread { [self] in poll(row) }
             }
             let (duty, isOver) = try currentAction()
             if isOver { break }
@@ -142,19 +143,19 @@ final class MigrationSession: @unchecked Sendable {
             else {
                 // Probing for the old server takes seconds if the host is down, so give the member time to start first.
                 let isLate = MonotonicClock.nanoseconds - lastHeard > Self.reportIntervalNanoseconds
-                note(row.id, isUnreplaced: isLate && origin.isServed(at: row))
+                note(row.member, isUnreplaced: isLate && origin.isServed(at: row))
                 continue
             }
-            note(row.id, isUnreplaced: false)
+            note(row.member, isUnreplaced: false)
             // A responder from another cluster has a different ID; attribute its response to the polled member.
             response.from = row.id
             if origin.reason(response) == nil { lastHeard = MonotonicClock.nanoseconds }
             _ = updateVote { $0.receive(response, to: request, at: MonotonicClock.now) }
-            if request.kind == .complete { markNotified(row.id) }
+            if request.kind == .complete { markNotified(row.member) }
         }
     }
 
-    private func note(_ member: UInt64, isUnreplaced: Bool) {
+    private func note(_ member: MemberID, isUnreplaced: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
         if isUnreplaced { unreplaced.insert(member) } else { unreplaced.remove(member) }
@@ -168,10 +169,9 @@ final class MigrationSession: @unchecked Sendable {
         return nil
     }
 
-    private func fetch(
-        _ image: MigrationImage, from member: UInt64
-    ) throws(CommandError) -> Bool {
-        guard let row = others.first(where: { $0.id == member }) else { return false }
+    private func fetch(_ image: MigrationImage, from member: MemberID) throws(CommandError) -> Bool
+    {
+        guard let row = others.first(where: { $0.member == member }) else { return false }
         logger.info(
             "fetching the migrated database from another member",
             metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
@@ -183,7 +183,7 @@ final class MigrationSession: @unchecked Sendable {
         }
     }
 
-    private func markNotified(_ member: UInt64) {
+    private func markNotified(_ member: MemberID) {
         monitor.lock()
         notified.insert(member)
         monitor.unlock()
@@ -195,7 +195,7 @@ final class MigrationSession: @unchecked Sendable {
         while MonotonicClock.nanoseconds < deadline {
             let others = others
             monitor.lock()
-            let isDone = others.allSatisfy { notified.contains($0.id) }
+            let isDone = others.allSatisfy { notified.contains($0.member) }
             monitor.unlock()
             guard !isDone else { return }
             _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
@@ -210,13 +210,14 @@ final class MigrationSession: @unchecked Sendable {
         case .migrationRequest:
             // A member of another cluster gets a rejection that it can log, but never a vote.
             guard let request = MigrationRequest(valid: bytes),
-                request.clusterID != identity.clusterID || isMember(request.from, connection)
+                request.clusterID != identity.clusterID || isMember(request.sender, connection)
                     || admitNewMember(request, connection)
             else { return nil }
             return updateVote { $0.respond(to: request, at: MonotonicClock.now) }?.encoded()
         case .migrationChunk:
             guard let request = MigrationChunkRequest(valid: bytes),
-                MigrationImage.isDigest(request.digest), isMember(request.from, connection)
+                MigrationImage.isDigest(request.digest),
+                isMember(MemberID(request.from), connection)
             else { return nil }
             return files.chunk(
                 of: .with { $0.digest = request.digest }, at: request.offset)
@@ -233,8 +234,8 @@ final class MigrationSession: @unchecked Sendable {
     }
 
     /// Whether `id` is another known member and the connection's certificate, if any, is valid for its peer URLs.
-    private func isMember(_ id: UInt64, _ connection: PeerConnection) -> Bool {
-        guard let row = others.first(where: { $0.id == id }) else { return false }
+    private func isMember(_ id: MemberID, _ connection: PeerConnection) -> Bool {
+        guard let row = others.first(where: { $0.member == id }) else { return false }
         return connection.certificate?.isForMember(at: row.peerURLs) ?? true
     }
 
@@ -246,7 +247,7 @@ final class MigrationSession: @unchecked Sendable {
         else { return false }
         monitor.lock()
         defer { monitor.unlock() }
-        guard !members.contains(where: { $0.id == request.from }),
+        guard !members.contains(where: { $0.member == request.sender }),
             vote.isContinued(by: request)
         else { return false }
         members.append(
@@ -285,7 +286,7 @@ final class MigrationSession: @unchecked Sendable {
             metadata: ["found": "\(found)", "needed": "\(needed)"])
     }
 
-    private func name(of member: UInt64) -> String {
-        others.first { $0.id == member }?.name ?? ""
+    private func name(of member: MemberID) -> String {
+        others.first { $0.member == member }?.name ?? ""
     }
 }

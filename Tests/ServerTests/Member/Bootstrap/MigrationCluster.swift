@@ -102,7 +102,8 @@ struct MigrationCluster {
     private mutating func start(_ place: Int) {
         let member = members[place]
         members[place].vote = MigrationVote(
-            identity: Identity(clusterID: 7, memberID: member.id), voters: voters,
+            identity: Identity(clusterID: 7, memberID: member.id),
+            voters: voters.map { MemberID($0) },
             state: member.saved, seed: generator.next(), now: Tick(milliseconds: now))
     }
 
@@ -135,7 +136,7 @@ struct MigrationCluster {
             _ = change(place) { $0.didBuild(image, at: moment) }
         case .fetch(let image, from: let source):
             // Only who is up and has them can be asked.
-            guard let other = members.first(where: { $0.id == source }), other.vote != nil,
+            guard let other = members.first(where: { $0.id == source.rawValue }), other.vote != nil,
                 other.saved.image == image
             else { return }
             _ = change(place) { $0.didFetch(image) }

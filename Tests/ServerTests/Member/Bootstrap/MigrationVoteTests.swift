@@ -129,7 +129,7 @@ struct MigrationVoteTests {
     func text() throws {
         var state = MigrationState(.sample(last: 3000))
         #expect(MigrationState(text: state.text) == state)
-        (state.ballot, state.vote) = (7, .max)
+        (state.ballot, state.vote) = (7, MemberID(.max))
         (state.image, state.imageBallot) = (.sample(3), 6)
         state.finalDigest = MigrationImage.sample(3).digest
         #expect(MigrationState(text: state.text) == state)
@@ -173,7 +173,7 @@ extension EtcdLogOutline {
 extension MigrationVote {
     static func sample(id: UInt64, voters: [UInt64], last: UInt64) -> MigrationVote {
         MigrationVote(
-            identity: Identity(clusterID: 7, memberID: id), voters: voters,
+            identity: Identity(clusterID: 7, memberID: id), voters: voters.map { MemberID($0) },
             state: MigrationState(.sample(last: last)), seed: id, now: Tick(milliseconds: 0))
     }
 }
