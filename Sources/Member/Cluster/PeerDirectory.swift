@@ -17,7 +17,7 @@ package final class PeerDirectory {
     private var rows: [MemberRow]
     /// The member list received when joining; cleared once the local member table has caught up with it.
     private var seedMembers: [MemberRow]
-    private var removed: [UInt64] = []
+    private var removed: [MemberID] = []
     /// Whether `rows` comes from the database rather than from the initial or seed member list.
     private var hasLoadedMemberTable = false
 
@@ -113,15 +113,15 @@ package final class PeerDirectory {
     }
 
     package func set(_ rows: [MemberRow], removed: [UInt64]) {
-        self.rows = rows
-        self.removed = removed
+        let removed = removed.map(MemberID.init)
+        (self.rows, self.removed) = (rows, removed)
         hasLoadedMemberTable = true
         awaitsInitialMembers = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
-        let isCurrent = rows.contains { $0.member == ownID } || removed.contains(ownID.rawValue)
-        seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.id) }
+        let isCurrent = rows.contains { $0.member == ownID } || removed.contains(ownID)
+        seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.member) }
         // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
         provisionalPeers.removeAll { peer in
-            peer.member != status.leader ?? .nobody || removed.contains(peer.id)
+            peer.member != status.leader ?? .nobody || removed.contains(peer.member)
                 || urls(of: peer.member).contains { peer.peerURLs.contains($0) }
         }
         checkOwnURL()
@@ -218,7 +218,7 @@ package final class PeerDirectory {
         // A new leader's member table may be stale until an entry of its own term is committed.
         response.mayBeStale = status.leader != ownID || status.appliedTerm != status.term
         response.members = rows.map(WireMember.init)
-        response.isRemoved = request.memberID != 0 && removed.contains(request.memberID)
+        response.isRemoved = request.memberID != 0 && removed.contains(MemberID(request.memberID))
         return response
     }
 
@@ -265,7 +265,7 @@ package final class PeerDirectory {
                 "member \(id) has data of another cluster incarnation with the same cluster ID: one of the two "
                     + "clusters was bootstrapped again; see \"Split brain\" in Troubleshooting.md")
         }
-        if let text = removalText(of: hello.from) { return .refuse(.removedMember, text) }
+        if let text = removalText(of: hello.sender) { return .refuse(.removedMember, text) }
         let known = urls(of: hello.sender)
         let check = CloneCheck(
             listedURLs: known, connectedFrom: connectedFrom,
@@ -298,18 +298,19 @@ package final class PeerDirectory {
         guard hello.channel != .bootstrap, status.isSameIncarnation(hello.history.incarnation),
             !isFromOtherMigration(hello)
         else { return nil }
-        return removalText(of: hello.from)
+        return removalText(of: hello.sender)
     }
 
-    private func removalText(of member: UInt64) -> String? {
+    private func removalText(of member: MemberID) -> String? {
         removed.contains(member)
             ? "member \(member.idText) was removed from the cluster; its ID cannot be reused" : nil
     }
 
     /// Whether a process may replace member `id`: false if its certificate is for none of that member's hosts.
-    package func mayReplace(_ id: UInt64, presenting certificate: (any HostCertificate)?) -> Bool {
-        guard let certificate, let row = members.first(where: { $0.id == id }) else { return true }
-        return certificate.isForMember(at: row.peerURLs)
+    package func mayReplace(_ id: MemberID, presenting certificate: (any HostCertificate)?) -> Bool
+    {
+        guard let row = members.first(where: { $0.member == id }) else { return true }
+        return certificate?.isForMember(at: row.peerURLs) ?? true
     }
 
     private func urls(of member: MemberID) -> [String] {
@@ -364,7 +365,7 @@ package final class PeerDirectory {
 
     /// Whether a connected peer advertises a URL that this member does not dial.
     package func hasUnknownURL(_ hello: PeerHello) -> Bool {
-        guard !hello.url.isEmpty, !removed.contains(hello.from) else { return false }
+        guard !hello.url.isEmpty, !removed.contains(hello.sender) else { return false }
         let provisionalURLs = provisionalPeers.filter { $0.id == hello.from }.flatMap(\.peerURLs)
         return !(urls(of: hello.sender) + provisionalURLs).contains(hello.url)
     }

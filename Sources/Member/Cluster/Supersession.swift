@@ -6,6 +6,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Raft
 internal import Storage
 
 /// Evidence from a peer that this member must stop serving its store.
@@ -25,7 +26,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
     struct LocalState {
         var identity: Identity
         var members: [MemberRow]
-        var removed: [UInt64] = []
+        var removed: [MemberID] = []
         /// Whether this member bootstrapped or migrated its cluster as the only member.
         var isSoleInitialMember = false
         /// Whether this process started without data, apart from the log entry that creates the tables.
@@ -42,17 +43,17 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
                 if PeerBug.strayStopsCluster.isPlanted { return isSoleInitialMember }
             #endif
             return isSoleInitialMember && removed.isEmpty
-                && members.allSatisfy { $0.id == identity.memberID || $0.clientURLs.isEmpty }
+                && members.allSatisfy { $0.member == identity.member || $0.clientURLs.isEmpty }
         }
 
-        func knows(_ member: UInt64) -> Bool {
-            member == identity.memberID || removed.contains(member)
-                || members.contains { $0.id == member }
+        func knows(_ member: MemberID) -> Bool {
+            member == identity.member || removed.contains(member)
+                || members.contains { $0.member == member }
         }
     }
 
     let evidence: Evidence
-    let member: UInt64
+    let member: MemberID
     let url: String
 
     /// Evaluates a connecting peer's hello; nil if it is no evidence of supersession.
@@ -62,16 +63,14 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         #endif
         let theirs = hello.history.incarnation
         guard hello.channel != .bootstrap, theirs != 0 || hello.history.lastIndex > 0,
-            !local.knows(hello.from)
+            !local.knows(hello.sender)
         else { return nil }
         if hello.clusterID != local.identity.clusterID {
             // Give way only if this process started without data. Otherwise the local store may be the real one, and
             // the other cluster the one that was created by accident.
             guard local.hasAlwaysBeenSingleNode, local.beganEmpty,
                 hello.to == local.identity.memberID
-            else {
-                return nil
-            }
+            else { return nil }
             evidence = .otherCluster(hello.clusterID)
         } else if theirs != 0, theirs == local.incarnation {
             guard local.leadsAsSoleVoter else { return nil }
@@ -83,15 +82,15 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             }
             evidence = .otherIncarnation
         }
-        (member, url) = (hello.from, hello.url)
+        (member, url) = (hello.sender, hello.url)
     }
 
     /// Evaluates the request of a peer that waits to migrate etcd's data; nil if it is no evidence of supersession.
     init?(_ request: MigrationRequest, to local: LocalState) {
         guard request.clusterID == local.identity.clusterID, local.hasAlwaysBeenSingleNode,
-            !local.knows(request.from)
+            !local.knows(request.sender)
         else { return nil }
-        (evidence, member, url) = (.etcdData, request.from, request.peerURLs.first ?? "")
+        (evidence, member, url) = (.etcdData, request.sender, request.peerURLs.first ?? "")
     }
 
     /// The evidence in one sentence, without a remedy.

@@ -6,6 +6,7 @@ internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Settings
 internal import Storage
 
@@ -67,7 +68,7 @@ final class PeerEvidence: Sendable {
     }
 
     /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's data.
-    func contest(by member: UInt64, _ message: Logger.Message) {
+    func contest(by member: MemberID, _ message: Logger.Message) {
         portOpener.record(.contested)
         warnings.log(message, ["member": "\(member.idText)"], at: MonotonicClock.now)
     }

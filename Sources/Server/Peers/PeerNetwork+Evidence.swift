@@ -17,7 +17,7 @@ extension PeerNetwork {
             evidence?.stop(for: found)
         } else if hello.clusterID == identity.clusterID, directory.isFromOtherMigration(hello) {
             evidence?.contest(
-                by: hello.from,
+                by: hello.sender,
                 "a member has data of another migration from etcd; this member will serve only with a quorum"
             )
         }
@@ -45,7 +45,7 @@ extension PeerNetwork {
             migration?.lacksEntries(of: request) ?? (directory.initialMemberCount > 0)
         {
             evidence?.contest(
-                by: request.from,
+                by: request.sender,
                 """
                 a member with the same cluster ID has etcd data that this cluster lacks; this member will serve \
                 only with a quorum. If that data is newer, stop this member and move its data directory away

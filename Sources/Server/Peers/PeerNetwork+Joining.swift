@@ -116,7 +116,8 @@ extension PeerNetwork {
                 connection, "no join token was presented: start this member with --martlet-members")
         }
         // Replacing a member requires a certificate for that member's peer URL.
-        guard directory.mayReplace(request.oldID, presenting: connection.certificate) else {
+        guard directory.mayReplace(MemberID(request.oldID), presenting: connection.certificate)
+        else {
             logger.error(
                 "refused to replace a member: the requester has no certificate for that member's peer URL",
                 metadata: ["member": "\(request.oldID.idText)", "address": "\(connection.address)"])
