@@ -5,6 +5,7 @@
 internal import Etcd
 internal import Logging
 internal import Member
+internal import Raft
 internal import Settings
 internal import Storage
 internal import Synchronization
@@ -12,7 +13,7 @@ internal import Synchronization
 /// Logs the member list once after each start of the node, and from then on what changes; thread-safe.
 final class MembershipLog: Sendable {
     struct Change: Equatable {
-        let member: UInt64
+        let member: MemberID
         let message: String
     }
 
@@ -72,12 +73,12 @@ final class MembershipLog: Sendable {
         var result: [Change] = []
         let remaining = Set(new.map { $0.id })
         for row in old where !remaining.contains(row.id) {
-            result.append(Change(member: row.id, message: "removed \(label(of: row))"))
+            result.append(Change(member: row.member, message: "removed \(label(of: row))"))
         }
         for row in new {
             let before = old.first(where: { $0.id == row.id })
             for message in messages(for: row, before: before) {
-                result.append(Change(member: row.id, message: message))
+                result.append(Change(member: row.member, message: message))
             }
         }
         return result

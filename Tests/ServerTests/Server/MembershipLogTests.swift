@@ -2,6 +2,7 @@
 // Belongs here: made-up member lists. Never here: real processes (Tests/Conformance/test_log_lines.py).
 
 import Logging
+import Raft
 import Storage
 import Testing
 
