@@ -204,7 +204,7 @@ final class MembershipOperator {
     /// two voters has no quorum without it.
     private func canLose(_ node: SimulatedNode) -> Bool {
         guard let raft = world.clients.operators.leader?.process?.replica.node else { return false }
-        let own = MemberID(node.identity.memberID)
+        let own = node.identity.member
         guard !raft.membership.isJoint else { return false }
         return raft.membership.isVoter(own)
             ? hasDurableQuorum(by: raft, without: own) : raft.membership.voters.count > 1

@@ -100,7 +100,7 @@ extension FaultPlan {
         // Lose one disk at a time, and only a current voter's, so that a replacement in progress is not lost again.
         guard world.clients.operators.hasNoLostMember(raft),
             raft.membership.voters.count == world.setup.members, !raft.membership.isJoint,
-            raft.membership.voters.contains(where: { $0.rawValue == node.identity.memberID }),
+            raft.membership.voters.contains(node.identity.member),
             isBootstrapped(without: node)
         else { return }
         recordFault(.diskLost, [machine], 0)

@@ -62,7 +62,7 @@ extension ServerTrial {
             else { return }
             let tick = Double(process.settings.tickMilliseconds * 1000)
             process.replica.node.noteRoundTrip(
-                to: MemberID(world.nodes[other].identity.memberID),
+                to: world.nodes[other].identity.member,
                 ticks: microseconds.map { Double($0) / tick })
         }
     }

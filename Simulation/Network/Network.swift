@@ -245,7 +245,7 @@ final class Network {
                 guard let message = fields.message else {
                     return world.fail("codec", "a Raft message cannot be decoded")
                 }
-                guard message.to.rawValue == process.node.identity.memberID else { return }
+                guard message.to == process.node.identity.member else { return }
                 process.add(message, stamp: fields.stamp, byteCount: bytes.count)
             case .requests(let bytes):
                 try receiveRequests(bytes, from: member, by: process)

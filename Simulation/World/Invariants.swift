@@ -267,7 +267,7 @@ final class Invariants {
     private func has(_ voter: MemberID, _ leader: MemberProcess) -> Bool {
         let term = leader.replica.node.term.rawValue
         let commit = leader.replica.node.commit
-        if voter.rawValue == leader.node.identity.memberID {
+        if voter == leader.node.identity.member {
             return leader.replica.node.durable >= commit
         }
         guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine)

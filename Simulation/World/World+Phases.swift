@@ -83,7 +83,7 @@ extension World {
     /// Retries a read of all keys on a machine until it succeeds or the member turns out not to be a voter.
     private func readUntilSuccess(_ machine: Int, _ done: @escaping () -> Void) {
         let node = nodes[machine]
-        let own = MemberID(node.identity.memberID)
+        let own = node.identity.member
         let hasVote = node.process?.replica.node.membership.isVoter(own) ?? true
         guard hasVote, !node.isRetired, !node.isWiped else { return done() }
         let read = Request.range(RangeRead(.everything))

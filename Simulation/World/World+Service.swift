@@ -109,7 +109,7 @@ extension World {
     var votingNodes: [SimulatedNode] {
         activeNodes.filter { node in
             node.process?.replica.node.membership.voters.contains(
-                MemberID(node.identity.memberID)) ?? false
+                node.identity.member) ?? false
         }
     }
 

@@ -64,7 +64,7 @@ struct InvariantTests {
         let core = leader.replica.node
         let made = entry(Int(core.last.index.rawValue) + 1, core.term.rawValue)
         let message = Message(
-            from: core.id, to: MemberID(follower.node.identity.memberID), term: core.term,
+            from: core.id, to: follower.node.identity.member, term: core.term,
             body: .append(previous: core.last, entries: [made], commit: core.commit))
         follower.add(message, stamp: leader.status.stamp, byteCount: 100)
         world.run(until: Moment(microseconds: .seconds(11)))

@@ -8,6 +8,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import Offline
+internal import Raft
 internal import Settings
 internal import Storage
 internal import Synchronization
@@ -62,7 +63,7 @@ final class ForcedStart: Sendable {
 
     /// Starts waiting; calls `ended` if the other members are lost, after which the caller must call `force`.
     func start(_ node: ServerNode, ended: @escaping @Sendable (NodeExitReason) -> Void) {
-        let (status, pages, ownID) = (node.status, node.pages, node.identity.memberID)
+        let (status, pages, ownID) = (node.status, node.pages, node.identity.member)
         let waiting = SystemThread { [self] in
             var polls = 0
             var hasWarned = false
@@ -116,7 +117,7 @@ final class ForcedStart: Sendable {
     /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
     ///
     /// It is empty if the member table cannot be read.
-    private func reachableMajority(_ pages: PageStore, _ ownID: UInt64) -> [String]? {
+    private func reachableMajority(_ pages: PageStore, _ ownID: MemberID) -> [String]? {
         let voters: [MemberRow]
         do throws(StorageError) {
             voters = try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
@@ -126,7 +127,7 @@ final class ForcedStart: Sendable {
             // Keep waiting: with an unreadable member table, there is no usable data for a new cluster either.
             return []
         }
-        let reached = voters.filter { $0.id != ownID }.compactMap { row in
+        let reached = voters.filter { $0.member != ownID }.compactMap { row in
             row.peerURLs.first { text in
                 guard !stopping.isTriggered, let url = EndpointURL(valid: text) else {
                     return false
