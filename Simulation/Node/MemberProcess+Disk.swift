@@ -142,7 +142,7 @@ extension MemberProcess {
     func note(_ report: CheckpointReport) {
         switch report {
         case .written(let index, let pageCount):
-            world.note(.checkpoint, node.machine, index, UInt64(pageCount))
+            world.note(.checkpoint, node.machine, index.rawValue, UInt64(pageCount))
             world.marks.reach(.checkpointWritten)
             node.isFileTorn = false
             scheduleHousekeeping()

@@ -6,7 +6,7 @@
 // copy of the database. The member that does this is the writer. A rollback puts the cluster back to older data.
 
 package import Etcd
-internal import Raft
+package import Raft
 package import Storage
 
 package struct ArchiverSettings: Sendable {
@@ -152,8 +152,8 @@ package final class Archiver {
     }
 
     /// The oldest index that the Raft log should keep for archiving; 0 (keep everything) until a chain is open.
-    package var firstNeededIndex: UInt64 {
-        chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
+    package var firstNeededIndex: LogIndex {
+        LogIndex(chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0)
     }
 
     /// The progress to report to other members; `ArchiveMonitor` fills in the writer's ID and the current lag.

@@ -2,6 +2,7 @@
 // Belongs here: log retention, retry backoff. Never here: threads (Checkpointer.swift), rejecting writes
 // (Replica/DiskSpaceMonitor.swift).
 
+package import Raft
 internal import Storage
 
 /// The disk space state that checkpoints depend on; not thread-safe.
@@ -98,9 +99,9 @@ struct CheckpointSpace {
     func release(_ log: LogStore, through index: UInt64) {
         let kept = isLow || isFull || isSingleNode ? 0 : retainedBytes
         var last = log.releasableIndex(upTo: index, keepingBytes: kept)
-        if let hold, !isLow, !isFull, hold.first <= last {
+        if let hold, !isLow, !isFull, hold.first.rawValue <= last {
             let overdue = log.releasableIndex(upTo: index, keepingBytes: hold.bytesMax)
-            last = min(last, max(overdue, max(hold.first, 1) - 1))
+            last = min(last, max(overdue, max(hold.first.rawValue, 1) - 1))
         }
         log.release(through: last)
     }
@@ -109,11 +110,11 @@ struct CheckpointSpace {
 /// Entries that checkpoints keep for the archive, unless the disk is nearly full.
 package struct LogHold: Equatable, Sendable {
     /// The oldest entry to keep.
-    let first: UInt64
+    let first: LogIndex
     /// The most log to keep for the archive, so that an unreachable bucket cannot fill the disk.
     ///
     /// Beyond this limit the oldest entries are released anyway, which leaves a gap in the archive.
     let bytesMax: Int
 
-    package init(first: UInt64, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }
+    package init(first: LogIndex, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }
 }

@@ -4,14 +4,14 @@
 // Source: Docs.docc/Pages.md, "Checkpoint"; the interval bounds memory, log length and time to recover.
 
 internal import Etcd
-internal import Raft
+package import Raft
 package import Storage
 
 /// Checkpoint events for the host (the server or the simulator); the replica gets separate notifications.
 package enum CheckpointReport {
     /// The periodic check of the file, disk space and memory has started (once per second).
     case checking
-    case written(index: UInt64, pageCount: Int)
+    case written(index: LogIndex, pageCount: Int)
     case failed(StorageError)
     /// A corrupt page in the file was rewritten from an intact copy in memory.
     case repaired(page: UInt32)
@@ -326,7 +326,7 @@ package final class CheckpointWork: @unchecked Sendable {
         let pinnedBytes = pages.overlayBytes - pages.dirtyBytes
         withShared { $0.pinnedBytes = pinnedBytes }
         releaseLog(through: running.target.index)
-        report(.written(index: running.target.index, pageCount: running.pageCount))
+        report(.written(index: running.target.logIndex, pageCount: running.pageCount))
         finish(.pages)
     }
 

@@ -29,7 +29,7 @@ final class ArchiveThread: @unchecked Sendable {
     private let metrics: ArchiveMetrics
     private let logger: Logger
     private let isDesignatedWriter: @Sendable () -> Bool
-    private let holdLog: (UInt64?) -> Void
+    private let holdLog: (LogIndex?) -> Void
     /// Interrupts the pauses between polls; the thread then writes the last changes.
     private let stopping = StopSignal()
     /// Cancels requests to the archive that are in flight.
@@ -80,7 +80,7 @@ final class ArchiveThread: @unchecked Sendable {
             settings, store: archive, pages: store.pages, log: store.log,
             seed: .random(in: 0...UInt64.max)
         ) { Self.report($0, in: archive.location, metrics, logger, baseFailures) }
-        holdLog(0)
+        holdLog(.zero)
     }
 
     private static func archive(

@@ -121,7 +121,8 @@ extension ServerNode {
         switch report {
         case .written(let index, let pageCount):
             logger.debug(
-                "wrote a checkpoint", metadata: ["index": "\(index)", "pages": "\(pageCount)"])
+                "wrote a checkpoint",
+                metadata: ["index": "\(index.rawValue)", "pages": "\(pageCount)"])
         case .failed(let error):
             logger.error("failed to write a checkpoint", metadata: ["error": "\(error)"])
         case .repaired(let page):
