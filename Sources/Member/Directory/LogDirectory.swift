@@ -19,8 +19,8 @@ package struct LogDirectory {
     private let lock: (any DiskLock)?
 
     /// The subdirectory of `--wal-dir` that holds the log; it keeps the log separate from etcd's files.
-    static let folderName = "martlet-log"
-    private static let ownerName = "owner"
+    package static let folderName = "martlet-log"
+    package static let ownerName = "owner"
     /// The files in a log directory that are not part of the log.
     private static let nonLogFileNames = ["LOCK", ownerName, "\(ownerName).new"]
 

@@ -90,7 +90,8 @@ package struct DataLayout {
             .reversed().first { folder in
                 isStore(folder) || isStore("\(folder)/\(storeSuffix)")
                     || (has("snap", in: folder) && isStore("\(folder)/martlet"))
-                    || has("martlet-log/owner", in: folder) || has("owner", "LOCK", in: folder)
+                    || has("\(LogDirectory.folderName)/\(LogDirectory.ownerName)", in: folder)
+                    || has(LogDirectory.ownerName, "LOCK", in: folder)
             }
     }
 
