@@ -163,16 +163,12 @@ extension ServerNode {
 extension PeerEvent {
     /// The peer's ID as a field, to which the log handler adds its name.
     var metadata: Logger.Metadata {
-        let member: UInt64
         switch self {
         case .connected(let id, _, _, _), .lost(let id, _, _, _), .refused(let id, _, _, _, _),
             .dialFailed(let id, _, _, _):
-            member = id
-        case .handshakeFailed, .acceptFailed, .certificateReloadFailed, .certificates:
-            member = 0
+            id == 0 ? [:] : ["member": .string(id.idText)]
+        case .handshakeFailed, .acceptFailed, .certificateReloadFailed, .certificates: [:]
         }
-        guard member != 0 else { return [:] }
-        return ["member": .string(member.idText)]
     }
 
     // Connections open and close whenever members restart, so only events that need an operator are warnings.
