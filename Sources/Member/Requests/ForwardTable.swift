@@ -161,9 +161,8 @@ struct ForwardTable {
         let reserve =
             isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
-        // The smallest writes have slots of their own, because a flood of larger light requests can fill the others.
-        let slots =
-            request.byteCount <= ClientMemory.tinyBytesMax ? 2 * Self.bypassMax : Self.bypassMax
+        // Tiny requests have extra slots, because a flood of larger light requests can fill the others.
+        let slots = request.isTiny ? 2 * Self.bypassMax : Self.bypassMax
         // Count a large request as at most half a window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow

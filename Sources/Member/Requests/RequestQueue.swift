@@ -47,6 +47,9 @@ extension ReplicaRequest {
     /// Whether the request is small, touches single keys only, and comes from a connection with little else waiting.
     var isLight: Bool { !isBurst && isSmall }
 
+    /// Whether the request is light and among the smallest, which go first when larger light ones flood the leader.
+    var isTiny: Bool { isLight && byteCount <= ClientMemory.tinyBytesMax }
+
     /// Whether the request meets all conditions of `isLight`, except that it may be part of a burst.
     fileprivate var isSmall: Bool {
         guard isLightlyLoaded, byteCount <= ClientMemory.smallBytesMax else { return false }
@@ -173,13 +176,12 @@ struct RequestQueue {
     /// The remaining requests keep their order, on which `Leadership.isolatedCount` relies.
     mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
         let movable = movable
+        guard movable.contains(where: \.isLight) else { return ([], 0) }
         var (light, rest, bytes) = ([ReplicaRequest](), [ReplicaRequest](), 0)
-        // The smallest writes go first, because a flood of larger light requests would outlast the pause.
-        let hasTiny = movable.contains { $0.isLight && $0.byteCount <= ClientMemory.tinyBytesMax }
-        let sizeMax = hasTiny ? ClientMemory.tinyBytesMax : .max
+        // Tiny requests get a batch of their own, because a flood of larger light ones would outlast the pause.
+        let hasTiny = movable.contains(where: \.isTiny)
         for request in movable {
-            if request.isLight, request.byteCount <= sizeMax, light.count < countMax,
-                bytes < bytesMax
+            if hasTiny ? request.isTiny : request.isLight, light.count < countMax, bytes < bytesMax
             {
                 light.append(request)
                 bytes += request.byteCount
