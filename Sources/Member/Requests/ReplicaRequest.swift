@@ -45,6 +45,8 @@ package struct ReplicaRequest: Sendable {
     let principal: Principal
     /// When the request times out; from then on, it may be dropped from the queue.
     package var expires = Tick(milliseconds: .max)
+    /// When `RequestQueue.takeExpired` first saw the request; this preserves its age when the queue is reordered.
+    var waitingSince = Tick(milliseconds: .max)
     /// Whether its connection is below `lightLoadRequestsMax`, so that it may use the queue's reserve, even in a burst.
     package var isLightlyLoaded = false
     /// Whether its connection had reached `burstRequestsMin`, a much lower count; if so, the request is not light.

@@ -234,14 +234,18 @@ struct RequestQueue {
 
     /// Reorders the queue after an expensive batch, so that cheap requests do not wait behind all the expensive ones.
     ///
-    /// Light requests move to the front, followed by the `Favored` ones.
+    /// Light requests move to the front, followed by the `Favored` ones. Light requests can be slow too, beside huge
+    /// keys. They are therefore ordered by size in one round of three, so that a single put passes a flood of
+    /// transactions, and by age in the others, so that none starves.
     ///
     /// - Parameter afterOnlyLight: whether that batch had only light requests. If so, the favored requests go first, or
     ///   a steady stream of light requests would starve them.
     mutating func promote(afterOnlyLight: Bool = false) {
         defer { favored = favored.next }
         let movable = movable
-        let light = movable.filter(\.isLight)
+        let light = movable.filter(\.isLight).sorted {
+            favored == .small ? $0.byteCount < $1.byteCount : $0.waitingSince < $1.waitingSince
+        }
         var promoted: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }
         let index: Int? =
@@ -250,10 +254,9 @@ struct RequestQueue {
                 rest.firstIndex(where: \.body.kind.isHighPriority)
                     ?? rest.firstIndex { !$0.isBurst }
             case .small: nil
-            // Find the oldest by expiry time, because earlier promotions have changed the order.
             case .oldest:
                 rest.indices.filter { !rest[$0].isSmall }.min {
-                    rest[$0].expires < rest[$1].expires
+                    rest[$0].waitingSince < rest[$1].waitingSince
                 }
             }
         if let index { promoted.append(rest.remove(at: index)) }
@@ -275,7 +278,10 @@ struct RequestQueue {
     /// - Parameter deadline: caps the expiry of every queued request, because forwarded requests arrive without one.
     mutating func takeExpired(now: Tick, deadline: Tick) -> [ReplicaRequest] {
         items.removeFirst(start)
-        for index in items.indices { items[index].expires = min(items[index].expires, deadline) }
+        for index in items.indices {
+            items[index].expires = min(items[index].expires, deadline)
+            items[index].waitingSince = min(items[index].waitingSince, now)
+        }
         let expired = items.filter { $0.expires <= now }
         items.removeAll { $0.expires <= now }
         for request in expired { forget(request) }

@@ -136,6 +136,26 @@ import Testing
         #expect(order == [1, 2, 1, 50_000, 1, 60_000])
     }
 
+    @Test("the smallest light request passes the others, which keep their order of arrival")
+    func floodOfLight() {
+        var queue = RequestQueue()
+        for (age, bytes) in [900, 800, 700, 600, 500, 20].enumerated() {
+            var request = Self.put(bytes)
+            // A short timeout must not make a request count as old.
+            request.expires = Tick(milliseconds: UInt64(bytes))
+            queue.append(request)
+            _ = queue.takeExpired(
+                now: Tick(milliseconds: UInt64(age)),
+                deadline: request.expires.advanced(milliseconds: 1000))
+        }
+        var order: [Int] = []
+        for _ in 0..<4 {
+            queue.promote()
+            order += queue.take(1).map(\.byteCount)
+        }
+        #expect(order == [900, 20, 800, 700])
+    }
+
     @Test("bursts of keepalives leave slots for other keepalives and for small writes")
     func keepAliveFlood() throws {
         var keepAlive = ReplicaRequest(
