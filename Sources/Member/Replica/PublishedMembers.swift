@@ -69,6 +69,13 @@ struct PublishedMembers {
         return newer.contains { $0.member == id && $0.peerURLs != before.peerURLs }
     }
 
+    /// Whether `newer` is the first table in which another member has started.
+    func gainsFirstPeer(in newer: [MemberRow]) -> Bool {
+        func isStartedPeer(_ row: MemberRow) -> Bool { row.member != id && !row.clientURLs.isEmpty }
+        return isKnown && !rows.contains(where: isStartedPeer)
+            && newer.contains(where: isStartedPeer)
+    }
+
     /// Marks the table as unreadable.
     mutating func invalidate() { isKnown = false }
 

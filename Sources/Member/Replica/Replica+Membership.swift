@@ -73,7 +73,8 @@ extension Replica {
             publishedMembers.invalidate()
             return noteCorruption(corruption, because: error)
         }
-        if publishedMembers.hasMoved(in: rows) { try saveCommit() }
+        let endsSingleNode = status.readsLocally && publishedMembers.gainsFirstPeer(in: rows)
+        if endsSingleNode || publishedMembers.hasMoved(in: rows) { try saveCommit() }
         let isRemoved = publishedMembers.update(rows, removed: removed, declared: declared)
         status.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
@@ -84,7 +85,8 @@ extension Replica {
     ///
     /// A member whose peer URL was updated is about to restart at the new URL. Even if it is killed first, it must find
     /// that update committed in its own table. Otherwise, peers that missed the update would refuse it as a clone: a
-    /// process that runs on a copy of the member's data (`CloneCheck`).
+    /// process that runs on a copy of the member's data (`CloneCheck`). Likewise, a member that restarts with the table
+    /// of a single node could be stopped by a stale peer (`Supersession`).
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
