@@ -20,6 +20,8 @@ package final class HostedMember: @unchecked Sendable {
     private var requests: [ReplicaRequest] = []
     private var notifications: [ReplicaNotification] = []
     private var isStopped = false
+    /// When the current series of back-to-back turns began; the host reads no connection between such turns.
+    private var busySince: Tick?
 
     /// Assembles a member on an opened store without starting it.
     ///
@@ -58,6 +60,7 @@ package final class HostedMember: @unchecked Sendable {
         guard !isStopped else { return }
         inbox.take(&requests, &notifications)
         let now = host.now
+        let seriesStart = busySince.take() ?? now
         replica.beginTurn(now: now)
         for item in notifications { replica.take(item, now: now) }
         replica.enqueue(requests, now: now)
@@ -66,11 +69,19 @@ package final class HostedMember: @unchecked Sendable {
         if replica.takeCheckpointRequest(), checkpoints.needsWakeup { host.resumeCheckpoints() }
         requests.removeAll(keepingCapacity: true)
         notifications.removeAll(keepingCapacity: true)
-        if replica.endTurn(now: host.now) { return host.wake(.afterReading) }
+        let end = host.now
+        if replica.endTurn(now: end) { return host.wake(.afterReading) }
         // While the replica has no room for more work, new requests need no turn; they accumulate in the inbox.
         let needsAnotherTurn = inbox.endTurn(
             coalescing: replica.coalescing, awaitsSaves: replica.awaitsSaves)
-        host.wake(needsAnotherTurn ? .soon : .at(replica.nextWake))
+        guard needsAnotherTurn else { return host.wake(.at(replica.nextWake)) }
+        // A leader that neither flushes its entries nor reads the responses would step down for lack of a quorum.
+        if end.since(seriesStart) >= ReplicaLimits.turnSeriesMillisecondsMax, !replica.isSingleNode
+        {
+            return host.wake(.afterReading)
+        }
+        busySince = seriesStart
+        host.wake(.soon)
     }
 
     package func stop() { isStopped = true }

@@ -174,6 +174,8 @@ package enum ReplicaLimits {
     static let cacheReleaseMilliseconds: UInt64 = 5000
     /// A turn at least this long counts as a stall, during which no peer or client could be heard (`Replica.endTurn`).
     static let longTurnMilliseconds: UInt64 = 100
+    /// After shorter turns have run back to back for this long, the peer connections are served first.
+    static let turnSeriesMillisecondsMax: UInt64 = 50
     /// The pause after a failed batch that included background work, which may have caused the failure.
     ///
     /// Blocked background work is also retried at this interval.

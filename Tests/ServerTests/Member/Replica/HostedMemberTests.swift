@@ -12,11 +12,13 @@ import Testing
         var now = Tick(milliseconds: 1000)
         /// How long each turn takes.
         var turnMilliseconds: UInt64 = 0
+        var duringTurn: () -> Void = {}
         private(set) var turns: [NextTurn] = []
         private(set) var resumptions = 0
 
         func send(after requests: [ReplicaRequest]) {
             now = now.advanced(milliseconds: turnMilliseconds)
+            duringTurn()
         }
         func wake(_ next: NextTurn) { turns.append(next) }
         func resumeCheckpoints() { resumptions += 1 }
@@ -34,6 +36,21 @@ import Testing
         rig.member.stop()
         rig.member.turn(on: host)
         #expect(host.turns.count == 2)
+    }
+
+    @Test("a series of short turns pauses so that peers are heard", arguments: [1, 3])
+    func series(members: Int) throws {
+        let cluster = try ClusterWorld(members)
+        let rig = cluster[try #require(cluster.awaitLeader())]
+        let host = NotingHost()
+        host.now = Tick(milliseconds: rig.now)
+        host.turnMilliseconds = ReplicaLimits.turnSeriesMillisecondsMax / 2
+        host.duringTurn = { [weak host] in
+            if let host { rig.member.take(.bootstrapConfirmed, on: host) }
+        }
+        for _ in 0..<4 { rig.member.turn(on: host) }
+        let second: NextTurn = members == 1 ? .soon : .afterReading
+        #expect(host.turns == [.soon, second, .soon, second])
     }
 
     @Test("checkpoints: whoever writes them is called once the log has what he waits for")
