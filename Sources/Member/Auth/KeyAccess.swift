@@ -1,6 +1,6 @@
 // KeyAccess.swift: checks the keys that a request reads and writes against the caller's permissions.
 // Belongs here: one function for each kind of request. Never here: who the caller is (AuthState.swift).
-// Source: Rules.md T12, A7, A8, W22. Checks and execution interpret range_end the same way (KeyBounds).
+// Source: Rules.md T12, A7, A8, W22. Authorization and execution both interpret range_end with `KeyBounds`.
 
 package import Etcd
 

@@ -12,7 +12,7 @@
         case cloneAdmitted
         /// The leader does not notice that a member's log went backwards.
         case lostEntriesUnnoticed
-        /// A member that was told that it lost acknowledged entries still votes for candidates that lack them.
+        /// A member is told of its lost entries, but still votes for candidates that lack them.
         case lostEntriesVote
         /// A migration from etcd continues with converted data that lacks entries which etcd has committed since.
         case outdatedPagesAccepted

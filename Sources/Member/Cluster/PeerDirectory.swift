@@ -26,17 +26,18 @@ package final class PeerDirectory {
 
     /// Known members that have taken part in consensus since this process started.
     private var participants: [MemberID] = []
-    /// Whether some voter may still lack client URLs in the table; only `participants` can show that such a voter ran.
+    /// Whether a voter may not have published its client URLs, so that only `participants` shows whether it ran.
     private var awaitsInitialMembers = true
 
     /// Evidence that a peer has the cluster's real data and this member does not.
     ///
-    /// Once it is set, no peer is admitted or gets a bootstrap response.
+    /// Once it is set, only bootstrap connections are admitted, and they get no bootstrap or discovery response.
     private var supersession: Supersession?
     /// The peer URLs that this process advertises; empty if they are not to be checked.
     private var ownURLs: [String] = []
     /// The number of initial members, including this one; 0 if this member did not bootstrap the cluster.
     package private(set) var initialMemberCount = 0
+    /// Whether this process started without data, apart from the log entry that creates the tables.
     private var beganEmpty = false
     /// Whether this member migrated from a single-node etcd that had already run, rather than from a fresh restore.
     private var migratedAsSingleNode = false
@@ -84,6 +85,7 @@ package final class PeerDirectory {
             status: status)
         (initialMemberCount, beganEmpty) = (stored.initialMembers.count, store.isUndecided)
         (ownURLs, self.migrationState) = (urls, migrationState)
+        // etcd's first election begins term 2, so a log that ends in term 1 has never had a leader.
         migratedAsSingleNode = stored.peers.count == 1 && migrationState?.outline.lastTerm ?? 0 > 1
         status.hasNoInboundPeer = !urls.isEmpty
         status.migration = migrationState?.migrationID ?? 0
@@ -222,7 +224,7 @@ package final class PeerDirectory {
         return response
     }
 
-    /// The response to a discovery probe; nil while this member has only the member list that it received on joining.
+    /// The response to a discovery probe; nil if the local data is superseded, or the member list is not reliable yet.
     package func participantResponse(of identity: Identity, named name: String, challenge: Bytes)
         -> ParticipantResponse?
     {
@@ -326,14 +328,12 @@ package final class PeerDirectory {
     /// - It knows the incarnation, which only members' data contains. A certificate is not enough: it proves that the
     ///   peer owns the host that it names, not that it is a member.
     ///
-    /// If the peer is the only other voter, its log is allowed to lag. With two voters this member has every committed
-    /// entry, so no clone can undo one. Without this exception, a wrong URL in the table would cut off the other voter
-    /// permanently, because correcting the URL needs its vote.
-    ///
-    /// This member knows no incarnation if it has no data, cannot read a page, or is in an upgrade in which no leader
-    /// has generated one yet. It then admits an unknown peer regardless of its log, but only for Raft messages (the log
-    /// channel), which is all that this member needs. Forwarded requests and page requests are refused. A known member
-    /// at a new URL still needs an up-to-date log, because it may be a stale clone.
+    /// There are two exceptions:
+    /// - The only other voter may have a lagging log. With two voters this member has every committed entry, so no
+    ///   clone can undo one. Otherwise a wrong URL would cut that voter off permanently: correcting it needs its vote.
+    /// - This member may not know the incarnation: it has no data, a database page is unreadable, or no leader has
+    ///   generated one since an upgrade. It then admits only the log channel (Raft messages). An unknown ID may have
+    ///   any log, but a known ID at a new URL still needs a recent one, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
         let leader = status.leader
         let incarnation = status.incarnation

@@ -28,7 +28,7 @@ package struct LogDirectory {
         case inDataDirectory
         /// The log is in a separate directory, at the mark's location.
         case separate(LogMark)
-        /// A separate directory without a mark yet: the log is new, or was moved there from the data directory.
+        /// A separate directory that needs a new mark: the log is new, or was moved there from the data directory.
         case unmarked(String)
     }
 
@@ -37,7 +37,7 @@ package struct LogDirectory {
     /// - Parameters:
     ///   - folder: the value of `--wal-dir`; nil to use the log's current location.
     ///   - hasBegun: whether the data directory has an identity or a database.
-    /// - Throws: `logDirectoryMismatch`, without creating anything, if log or data is missing or they do not match.
+    /// - Throws: `logDirectoryMismatch` if the log or the data is missing, or they do not match; no log is created.
     init(
         of directory: String, in folder: String?, hasBegun: Bool, disk: any Disk
     ) throws(StorageError) {
@@ -182,7 +182,7 @@ package struct LogDirectory {
         try disk.syncDirectory(path)
     }
 
-    /// Whether a data directory has no log, here or elsewhere.
+    /// Whether a data directory has no log, either in DIR/log or in the directory that DIR/log points to.
     static func isEmpty(of directory: String, _ disk: any Disk) throws(StorageError) -> Bool {
         let defaultPath = defaultPath(directory)
         if let mark = try LogMark.read(defaultPath, disk) {

@@ -67,7 +67,7 @@ struct ProposedBatch {
 ///
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
-/// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or at shutdown.
+/// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or on a fatal error.
 /// - A request leaves `retryableCalls` when it is responded to or retried, so each attempt is retried at most once.
 /// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
@@ -75,7 +75,7 @@ struct BatchPipeline {
     private var batches: [ProposedBatch] = []
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
-    /// Local clients' requests that were executed but not yet responded to, kept for a retry; never iterated.
+    /// Local clients' executed requests that await a response, kept for a retry; its order is not deterministic.
     private(set) var retryableCalls: [CallTicket: ReplicaRequest] = [:]
     /// The first committed entry of a batch whose last part is not committed yet.
     private var firstHeldPart: LogIndex?
@@ -107,6 +107,7 @@ struct BatchPipeline {
     ///
     /// - Parameter isSoleVoter: whether commits depend only on this member's disk.
     func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
+        // After the pause that follows a slow batch, the light requests must commit before another slow one starts.
         if pause.hasElapsed(now: now) { return isEmpty }
         if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
         return count < ReplicaLimits.batchesInFlightMax

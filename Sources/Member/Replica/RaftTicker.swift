@@ -18,7 +18,7 @@ struct RaftTicker {
 
     func isDue(now: Tick) -> Bool { next <= now }
 
-    /// Skips the due ticks that would only advance counters; returns how many were skipped.
+    /// Consumes the due ticks that only advance counters, and returns their number; call it only if `isDue`.
     ///
     /// - Parameter count: the number of ticks up to and including the next one that has an effect.
     mutating func skip(before count: Int, now: Tick) -> Int {

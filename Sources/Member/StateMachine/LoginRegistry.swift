@@ -11,6 +11,8 @@ struct LoginRegistry {
     private(set) var clock: LoginClock
 
     /// Loads the table and gives every login a full lifetime, because only the previous leader knew when each was used.
+    ///
+    /// `onRow` is called for each loaded row, so that the caller can send heartbeats.
     init(
         connection: Connection, lifetimeMilliseconds: UInt64, now: Tick, onRow: () -> Void = {}
     ) throws(StorageError) {

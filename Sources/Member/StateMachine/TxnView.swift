@@ -147,8 +147,8 @@ package struct TxnView {
         var hasDeleted = false
     }
 
-    // Checks the revision and the size of each range. Outside a transaction, a negative revision means the current one.
-    // Here it gets no special treatment, and is refused if it is below the compacted revision.
+    // Checks the revision and the size of each range. Unlike outside a transaction, a negative revision is refused as
+    // compacted. The exception is -1 on a store that was never compacted, which reads the newest revision.
     private func checkRanges(
         _ txn: TxnRequest, _ path: TxnPath, _ lists: inout RangeSizeEstimate
     ) throws(RequestFailure) {
@@ -184,7 +184,7 @@ package struct TxnView {
 
     /// Returns the size of a range's result before the transaction, or 0 if measuring it is costly or unnecessary.
     private func resultBytes(_ request: RangeRequest) throws(RequestFailure) -> Int {
-        // Skip a single key, unless it is read at an old revision: that can be slow enough to use up the read budget.
+        // Measure a single key only at an explicit revision, because its history may use up the read budget.
         guard !request.rangeEnd.isEmpty || request.revision > 0, request.isPlain, !request.countOnly
         else { return 0 }
         try allowance.admitScan()

@@ -37,7 +37,7 @@ final class SnapshotOperation {
             let reader = try LoopReader(try pages.openReader())
             do throws(StorageError) {
                 try reader.open()
-                // Suspend the transaction now to free its memory: if the client reads nothing, no step runs to do so.
+                // An empty read suspends the transaction and frees its pages, even if the client never reads.
                 try reader.readResumable { _ in }
             } catch {
                 throw reader.explain(error)

@@ -158,7 +158,7 @@ extension PageStore {
         #if SIMULATION
             if StorageBug.pageChecksumIgnored.isPlanted { return true }
         #endif
-        // Skip a page that a crash may have torn: only log replay reads it, and `verifyRecovery` checks the result.
+        // Accept a possibly torn page unchecked: only log replay reads it, and `verifyRecovery` checks the result.
         if image.isSuspect || PageHash.hash(page: page, bytes) == image.hash { return true }
         guard baseImage(slot).index == image.index else { return false }
         // Record the failure here, since the caller may not; otherwise the page is not repaired until a scrub finds it.
