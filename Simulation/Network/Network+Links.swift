@@ -38,7 +38,9 @@ extension Network {
         let localMachine = process.node.machine
         for link in gone where link.dialer != localMachine || link.isWanted {
             let other = link.dialer == localMachine ? link.acceptor : link.dialer
-            let isBack = process.directory.reachable.contains { world.machine(of: $0.id) == other }
+            let isBack = process.directory.peersToDial.contains {
+                world.machine(of: $0.id) == other
+            }
             guard !isBack else { continue }
             if link.dialer == localMachine { link.isWanted = false }
             breakLink(link)
@@ -144,7 +146,7 @@ extension Network {
             dialBack(link)
             if acceptor.directory.isProvisionalPeer(hello.sender) {
                 world.marks.reach(.strangerAdmitted)
-                update(acceptor, acceptor.directory.reachable)
+                update(acceptor, acceptor.directory.peersToDial)
             }
         case .refuse(.removedMember, _):
             world.marks.reach(.removedMemberTold)

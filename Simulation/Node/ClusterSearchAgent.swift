@@ -152,7 +152,7 @@ extension World {
         // Peers that learned of this member before it had a machine can dial it now.
         for other in nodes where isNew {
             guard let process = other.process else { continue }
-            network.update(process, process.directory.reachable)
+            network.update(process, process.directory.peersToDial)
         }
         return true
     }

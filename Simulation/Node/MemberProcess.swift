@@ -176,7 +176,7 @@ final class MemberProcess: MemberHost {
         case .log:
             hasLogWriter = true
             scheduleFlush()
-        case .connect: world.network.update(self, directory.reachable)
+        case .connect: world.network.update(self, directory.peersToDial)
         case .turns:
             readsBefore = node.disk.reads
             member.start(on: self)

@@ -129,7 +129,7 @@ final class ProcessOutput: ReplicaOutput {
             guard let row = rows.first(where: { $0.id == process.node.identity.memberID }) else {
                 break
             }
-            world.network.update(process, process.directory.reachable)
+            world.network.update(process, process.directory.peersToDial)
             let isLearner = process.status.isLearner
             for reason in ClientGate.conditions(
                 in: row, of: process.settings.member, isLearner: isLearner)

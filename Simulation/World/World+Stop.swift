@@ -19,10 +19,10 @@ extension World {
         let next = { [self] in perform(steps.dropFirst(), of: process, done) }
         switch steps.first {
         case .transferLeadership:
-            if process.leads, !process.status.readsLocally { process.add(.leave) }
+            if process.leads, !process.status.leadsAsSoleVoter { process.add(.leave) }
             let timeout: UInt64 = .milliseconds(process.settings.electionTimeoutMilliseconds)
             wait(process, until: now.after(microseconds: timeout)) {
-                !process.leads || process.status.readsLocally
+                !process.leads || process.status.leadsAsSoleVoter
             } then: {
                 next()
             }

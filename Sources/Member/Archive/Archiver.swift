@@ -65,7 +65,7 @@ package final class Archiver {
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
             (self.now, self.clocks) = (now, clocks)
-            isSoleVoter = status.readsLocally
+            isSoleVoter = status.leadsAsSoleVoter
             hasLeader = status.leader != nil && !status.isStalled
         }
     }

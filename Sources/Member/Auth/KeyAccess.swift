@@ -26,9 +26,9 @@ package struct KeyAccess {
         try read(request.bounds)
     }
 
-    /// - Parameter writeKeys: throws unless the caller may write every key attached to the given lease.
+    /// - Parameter checkLeaseKeys: throws unless the caller may write every key attached to the given lease.
     func check(
-        _ request: PutRequest, lease writeKeys: (Int64) throws(RequestFailure) -> Void
+        _ request: PutRequest, lease checkLeaseKeys: (Int64) throws(RequestFailure) -> Void
     ) throws(RequestFailure) {
         let bounds = KeyBounds(start: request.key, end: .single)
         try refusing { () throws(EtcdError) in
@@ -37,7 +37,7 @@ package struct KeyAccess {
             if request.prevKV { try read(bounds) }
         }
         // Revoking a lease deletes all its keys, so a caller may attach keys only to leases that it may revoke.
-        if request.lease != 0, !grant.isRoot { try writeKeys(request.lease) }
+        if request.lease != 0, !grant.isRoot { try checkLeaseKeys(request.lease) }
     }
 
     package func check(_ request: DeleteRangeRequest) throws(EtcdError) {
@@ -58,7 +58,7 @@ package struct KeyAccess {
 
     /// Checks both branches, including the branch that will not run, and all nested transactions.
     func check(
-        _ txn: TxnRequest, lease writeKeys: (Int64) throws(RequestFailure) -> Void
+        _ txn: TxnRequest, lease checkLeaseKeys: (Int64) throws(RequestFailure) -> Void
     ) throws(RequestFailure) {
         for compare in txn.compare {
             try refusing { () throws(EtcdError) in
@@ -69,14 +69,14 @@ package struct KeyAccess {
             switch operation {
             case .range(let request):
                 try refusing { () throws(EtcdError) in try check(request) }
-            case .put(let request): try check(request, lease: writeKeys)
+            case .put(let request): try check(request, lease: checkLeaseKeys)
             case .deleteRange(let request):
                 try refusing { () throws(EtcdError) in try check(request) }
             case .txn(let nested):
                 #if SIMULATION
                     if ServerBug.nestedTxnUnchecked.isPlanted { continue }
                 #endif
-                try check(nested, lease: writeKeys)
+                try check(nested, lease: checkLeaseKeys)
             case .none: throw .refused(.keyNotFound)
             }
         }

@@ -27,7 +27,7 @@ package final class PeerDirectory {
     /// Known members that have taken part in consensus since this process started.
     private var participants: [MemberID] = []
     /// Whether a voter may not have published its client URLs, so that only `participants` shows whether it ran.
-    private var awaitsInitialMembers = true
+    private var mayHaveUnpublishedVoter = true
 
     /// Evidence that a peer has the cluster's real data and this member does not.
     ///
@@ -99,7 +99,7 @@ package final class PeerDirectory {
     package var members: [MemberRow] { rows }
 
     /// The peers to dial: current members, seed members and provisional peers.
-    package var reachable: [MemberRow] {
+    package var peersToDial: [MemberRow] {
         var found = rows
         for row in seedMembers where !found.contains(where: { $0.id == row.id }) {
             found.append(row)
@@ -118,7 +118,7 @@ package final class PeerDirectory {
         let removed = removed.map(MemberID.init)
         (self.rows, self.removed) = (rows, removed)
         hasLoadedMemberTable = true
-        awaitsInitialMembers = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
+        mayHaveUnpublishedVoter = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
         let isCurrent = rows.contains { $0.member == ownID } || removed.contains(ownID)
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.member) }
         // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
@@ -170,7 +170,7 @@ package final class PeerDirectory {
             isSoleInitialMember: (initialMemberCount == 1 || migratedAsSingleNode)
                 && (hasLoadedMemberTable || beganEmpty),
             beganEmpty: beganEmpty, incarnation: status.incarnation,
-            leadsAsSoleVoter: hasLoadedMemberTable && status.readsLocally
+            leadsAsSoleVoter: hasLoadedMemberTable && status.leadsAsSoleVoter
                 && !status.hasLocalCorruption)
     }
 
@@ -188,7 +188,7 @@ package final class PeerDirectory {
     /// persisted, and a leader has persisted its own vote. This is called for every message, but returns at once when
     /// all voters have client URLs in the table.
     package func note(_ message: Message) {
-        guard awaitsInitialMembers else { return }
+        guard mayHaveUnpublishedVoter else { return }
         switch message.body {
         case .voteAnswer(granted: true), .append, .committed, .heartbeat: break
         case .appendAccepted(let match) where match > .zero: break

@@ -12,9 +12,9 @@ internal import Storage
 extension Replica {
     /// Keeps a local client's request until its response is sent, to retry it if this leader is deposed first.
     ///
-    /// A sole voter (`readsLocally`) cannot be deposed, so it keeps nothing.
+    /// A sole voter (`leadsAsSoleVoter`) cannot be deposed, so it keeps nothing.
     func keepForRetry(_ request: ReplicaRequest) {
-        if !status.readsLocally { pipeline.keepForRetry(request) }
+        if !status.leadsAsSoleVoter { pipeline.keepForRetry(request) }
     }
 
     /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.

@@ -194,7 +194,7 @@ package final class RangeOperation {
                 if revision == nil, !isCollecting {
                     view?.sendHeartbeats()
                 } else {
-                    try view?.admitRange()
+                    try view?.checkReadBudget()
                 }
             case .message(let bytes): return bytes
             case .tooLarge: throw .refused(.responseTooLarge)

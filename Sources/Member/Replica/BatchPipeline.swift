@@ -106,7 +106,7 @@ struct BatchPipeline {
     /// Whether the limit on uncommitted batches allows another batch.
     ///
     /// - Parameter isSoleVoter: whether commits depend only on this member's disk.
-    func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
+    func canStartBatch(isSoleVoter: Bool, now: Tick) -> Bool {
         // After the pause that follows a slow batch, the light requests must commit before another slow one starts.
         if pause.hasElapsed(now: now) { return isEmpty }
         if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
@@ -142,7 +142,7 @@ struct BatchPipeline {
         return pause == .due
     }
 
-    /// Whether the next batch is limited to light (cheap) requests; call this only while `hasWindow` is true.
+    /// Whether the next batch is limited to light (cheap) requests; call this only while `canStartBatch` is true.
     mutating func admitsOnlyLight(now: Tick) -> Bool { pause.admitsOnlyLight(now: now) }
 
     mutating func restartDeadline(turnMilliseconds: UInt64) {
@@ -156,7 +156,7 @@ struct BatchPipeline {
         return true
     }
 
-    mutating func noteExecuted() { if !repeatedPages.isEmpty { repeatedPages = [] } }
+    mutating func resetRepeatedPages() { if !repeatedPages.isEmpty { repeatedPages = [] } }
 
     // MARK: responses
 

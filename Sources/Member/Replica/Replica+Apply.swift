@@ -91,11 +91,11 @@ extension Replica {
     ///
     /// In a new store that entry may commit before the tables exist, hence the check of the page count.
     private func enableLocalReads() {
-        guard !status.readsLocally, node.membership.voters == [node.id],
+        guard !status.leadsAsSoleVoter, node.membership.voters == [node.id],
             node.commit >= node.membershipIndex, pages.committedState.pageCount > 0
         else { return }
         publication.advance(to: pages.committedState.header.revision)
-        status.readsLocally = true
+        status.leadsAsSoleVoter = true
     }
 
     private func publishPages(through last: EntryID) {

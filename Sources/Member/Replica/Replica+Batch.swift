@@ -13,7 +13,9 @@ extension Replica {
     private typealias EncodedBatch = (payloads: [[UInt8]], byteCount: Int)
 
     /// Whether the limit on uncommitted batches allows another batch.
-    var hasWindow: Bool { pipeline.hasWindow(isSoleVoter: status.readsLocally, now: now) }
+    var canStartBatch: Bool {
+        pipeline.canStartBatch(isSoleVoter: status.leadsAsSoleVoter, now: now)
+    }
 
     /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release the pages that it pins.
     var isThrottled: Bool {
@@ -31,7 +33,7 @@ extension Replica {
 
     /// Executes queued requests in batches, until a limit on uncommitted batches or on memory is reached.
     func runBatches() throws(StorageError) {
-        while hasWindow, pipeline.hasMemory(within: capacity.budget),
+        while canStartBatch, pipeline.hasMemory(within: capacity.budget),
             // A quorum may commit without this disk, so unsaved log entries can pile up and need their own limit.
             !saves.isFull, !isThrottled,
             let tip
@@ -148,7 +150,7 @@ extension Replica {
             return chunk.dropLast(rest.count)
         }
         backlog.putBack(rest)
-        pipeline.noteExecuted()
+        pipeline.resetRepeatedPages()
         let begun = chunk.dropLast(rest.count)
         if let encoded {
             // Keep the requests for a retry first, because this member may lose leadership while proposing.
@@ -184,7 +186,7 @@ extension Replica {
         if background.takeFreelistOrderingRequest() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
         }
-        if status.readsLocally, !pages.hasPendingChanges { return nil }
+        if status.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
         try executor.checkPageMemory()
         // Diffing and compressing the pages of a large batch is slow too, so send heartbeats first.
         if executor.workInBatch >= ReplicaLimits.changesPerHeartbeat { executor.sendHeartbeats() }

@@ -145,7 +145,7 @@ extension Replica {
     private func note(_ leader: MemberID?, in term: Term) {
         if leader == nil, status.leader != nil { status.leaderLostAt = now }
         status.leader = leader
-        status.readsLocally = false
+        status.leadsAsSoleVoter = false
         forwards.resume()
         output.report(.leaderChanged(term: term, leader: status.leader))
     }
@@ -180,7 +180,7 @@ extension Replica {
 
     /// Discards the tip; uncommitted batches become orphans, which wait for the next leader to commit or replace them.
     private func stepDown() {
-        status.readsLocally = false
+        status.leadsAsSoleVoter = false
         #if SIMULATION
             if ServerBug.deposedEndsLeases.isPlanted, let leases = tip?.executor.leases {
                 let next = now.advanced(milliseconds: settings.electionTimeoutMilliseconds)

@@ -103,7 +103,7 @@ extension Replica {
         guard let executor = tip?.executor else { return retry(origin) }
         guard let lease = renew(id, for: origin) else { return }
         // On a sole voter, share a committed lease with the event loops, so that they can renew it without the replica.
-        if status.readsLocally, lease.entry <= status.applied { executor.leases.share(lease) }
+        if status.leadsAsSoleVoter, lease.entry <= status.applied { executor.leases.share(lease) }
         deliver(.message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
     }
 
@@ -180,7 +180,7 @@ extension Replica {
         isConfirmed: Bool = false
     ) {
         let entry = entry ?? pipeline.indexes?.upperBound ?? .zero
-        guard status.readsLocally || isConfirmed else {
+        guard status.leadsAsSoleVoter || isConfirmed else {
             for respond in responses {
                 status.countRead()
                 reads.add(.response(respond, after: entry))

@@ -24,9 +24,9 @@ extension Replica {
         status.isLearner = membership.learners.contains(node.id)
         regression.keep(only: membership.members)
         status.note(lost: regression.lost)
-        if status.readsLocally, membership.voters != [node.id] {
+        if status.leadsAsSoleVoter, membership.voters != [node.id] {
             tip?.executor.leases.unshareAll()
-            status.readsLocally = false
+            status.leadsAsSoleVoter = false
         }
     }
 
@@ -73,7 +73,7 @@ extension Replica {
             publishedMembers.invalidate()
             return noteCorruption(corruption, because: error)
         }
-        let endsSingleNode = status.readsLocally && publishedMembers.gainsFirstPeer(in: rows)
+        let endsSingleNode = status.leadsAsSoleVoter && publishedMembers.gainsFirstPeer(in: rows)
         if endsSingleNode || publishedMembers.hasMoved(in: rows) { try saveCommit() }
         let isRemoved = publishedMembers.update(rows, removed: removed, declared: declared)
         status.desiredSize = declared.count

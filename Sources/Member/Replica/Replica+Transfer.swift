@@ -84,7 +84,7 @@ extension Replica {
         if transfers.isOverdue(now: now, timeout: 2 * settings.electionTimeoutMilliseconds) {
             endTransfer(leader: nil)
         }
-        guard tip != nil, !status.readsLocally || !node.membership.learners.isEmpty,
+        guard tip != nil, !status.leadsAsSoleVoter || !node.membership.learners.isEmpty,
             transfers.isDue(now: now, pause: settings.heartbeatMilliseconds)
         else { return }
         if isDiskBehind() {

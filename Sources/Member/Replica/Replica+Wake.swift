@@ -51,7 +51,7 @@ extension Replica {
         wake.add(reads.peerWaitDeadline)
         wake.add(pipeline.pause.nextWake(now: now))
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
-        if !status.readsLocally, !hasWindow { wake.add(pipeline.nextExtraBatchAt) }
+        if !status.leadsAsSoleVoter, !canStartBatch { wake.add(pipeline.nextExtraBatchAt) }
         if isSingleNode { wake.add(reads.nextRetry) }
         // Overdue background work must have been blocked in the last turn, so retry after a tick instead of spinning.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
@@ -84,10 +84,10 @@ extension Replica {
     ///
     /// They accumulate into larger, cheaper batches until a commit, a response or the next tick wakes the replica.
     package var coalescing: CoalescedRequests {
-        if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
+        if tip == nil ? !forwards.maySend(now: now) : !canStartBatch {
             // A sole voter may have no ticks to wake it, so keepalives must do so. Otherwise they would wait until a
             // slow disk finishes its write, and their leases could expire.
-            return status.readsLocally ? .writes : .everything
+            return status.leadsAsSoleVoter ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }
         if reads.coalescer.holds(begun: status.readsBegun, now: now) {
@@ -102,7 +102,7 @@ extension Replica {
     /// until a follower's response or the next heartbeat wakes the replica.
     package var awaitsSaves: Bool {
         // A sole voter has no heartbeats that would wake it later.
-        status.readsLocally || saves.holdsMessages || hasDeferredEntryReads || saves.isFull
+        status.leadsAsSoleVoter || saves.holdsMessages || hasDeferredEntryReads || saves.isFull
             || node.awaitsSave
     }
 

@@ -317,7 +317,7 @@ package final class Replica {
     }
 
     /// Whether this member leads a cluster that has no other voters or learners.
-    package var isSingleNode: Bool { status.readsLocally && node.membership.learners.isEmpty }
+    package var isSingleNode: Bool { status.leadsAsSoleVoter && node.membership.learners.isEmpty }
 
     // MARK: requests
 

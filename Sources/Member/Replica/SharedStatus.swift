@@ -25,7 +25,7 @@ package final class SharedStatus: Sendable {
     private let atomicCommitted = Atomic<UInt64>(0)
     private let atomicApplied = Atomic<UInt64>(0)
     private let atomicAppliedTerm = Atomic<UInt64>(0)
-    private let atomicReadsLocally = Atomic<Bool>(false)
+    private let atomicLeadsAsSoleVoter = Atomic<Bool>(false)
     private let atomicLearner = Atomic<Bool>(false)
     private let atomicLearnersServe = Atomic<Bool>(false)
     private let atomicLocalCorruption = Atomic<Bool>(false)
@@ -148,10 +148,10 @@ package final class SharedStatus: Sendable {
     /// Whether this leader is the sole voter, so that reads are linearizable without a read index (Rules.md G7).
     ///
     /// No other member can acknowledge a write, and this member publishes its writes before acknowledging them.
-    package var readsLocally: Bool {
-        get { atomicReadsLocally.load(ordering: .acquiring) }
+    package var leadsAsSoleVoter: Bool {
+        get { atomicLeadsAsSoleVoter.load(ordering: .acquiring) }
         set {
-            atomicReadsLocally.store(newValue, ordering: .releasing)
+            atomicLeadsAsSoleVoter.store(newValue, ordering: .releasing)
             if !newValue { sharedLeases.clear() }
         }
     }
@@ -198,7 +198,7 @@ package final class SharedStatus: Sendable {
 
     /// Records that this member's store has failed, which also ends its leadership.
     func noteFailure(of member: MemberID, now: Tick) {
-        readsLocally = false
+        leadsAsSoleVoter = false
         if leader == member {
             leaderLostAt = now
             leader = nil

@@ -47,7 +47,7 @@ extension Executor {
 
     private func disableAuth() throws(RequestFailure) {
         guard auth.isEnabled else { return }
-        try storing { () throws(StorageError) in try logins.endAll() }
+        try storing { () throws(StorageError) in try logins.removeAll() }
         try writeAuth { (table) throws(StorageError) in try table.setEnabled(false) }
     }
 
@@ -69,7 +69,7 @@ extension Executor {
     private func deleteUser(_ name: [UInt8]) throws(RequestFailure) {
         if auth.isEnabled, name == AuthState.root { throw .refused(.invalidAuthManagement) }
         _ = try user(name)
-        try storing { () throws(StorageError) in try logins.endAll(of: name) }
+        try storing { () throws(StorageError) in try logins.removeAll(of: name) }
         try writeAuth { (table) throws(StorageError) in try table.removeUser(name) }
     }
 
@@ -80,7 +80,7 @@ extension Executor {
         let oldBytes = row.hash.count
         if !row.hasNoPassword { row.hash = request.hashedPassword.utf8Bytes }
         try checkAuthMemory(row.hash.count - oldBytes)
-        try storing { () throws(StorageError) in try logins.endAll(of: row.name) }
+        try storing { () throws(StorageError) in try logins.removeAll(of: row.name) }
         try writeAuth { (table) throws(StorageError) in try table.setUser(row) }
     }
 
@@ -178,7 +178,7 @@ extension Executor {
 
     /// Removes expired logins.
     func endLogins(_ digests: [[UInt8]]) throws(RequestFailure) {
-        try storing { () throws(StorageError) in try logins.end(digests) }
+        try storing { () throws(StorageError) in try logins.remove(digests) }
     }
 
     // MARK: reading and writing

@@ -58,7 +58,7 @@ extension Executor {
             }
             switch operation {
             case .range(let request):
-                try view.admitRange()
+                try view.checkReadBudget()
                 let bytes = try range(request, view, responseBytes: responses.count)
                 batch.countRange()
                 responses.responseOp(.range, encoded: bytes)

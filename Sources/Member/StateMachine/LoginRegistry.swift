@@ -38,7 +38,7 @@ struct LoginRegistry {
         let isShort = row.user.count <= AuthLimits.shortNameBytesMax
         let userMax = isShort ? AuthLimits.loginsPerUserMax : AuthLimits.loginsPerLongNameMax
         if let evicted = clock.evictionCandidate(by: row.user, userMax: userMax, max: countMax) {
-            try end([evicted])
+            try remove([evicted])
         }
         try table.add(row)
         clock.add(row.digest, of: row.user, now: now)
@@ -51,16 +51,16 @@ struct LoginRegistry {
     mutating func keepDeadlines(of former: LoginClock) { clock.keepDeadlines(of: former) }
 
     /// Removes logins; unknown digests are ignored.
-    mutating func end(_ digests: [[UInt8]]) throws(StorageError) {
+    mutating func remove(_ digests: [[UInt8]]) throws(StorageError) {
         for digest in digests { try table.remove(digest: digest) }
         digests.forEach { clock.remove($0) }
     }
 
-    mutating func endAll(of user: [UInt8]) throws(StorageError) {
-        try end(clock.removeAll(of: user))
+    mutating func removeAll(of user: [UInt8]) throws(StorageError) {
+        try remove(clock.removeAll(of: user))
     }
 
-    mutating func endAll() throws(StorageError) {
+    mutating func removeAll() throws(StorageError) {
         try table.removeAll()
         clock.removeAll()
     }

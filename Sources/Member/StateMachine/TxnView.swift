@@ -42,13 +42,13 @@ package struct TxnView {
     }
 
     /// Refuses the transaction once its read budget or processor time is used up, because other requests wait for it.
-    package func admitRange() throws(RequestFailure) {
+    package func checkReadBudget() throws(RequestFailure) {
         sendHeartbeats()
         guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
         try allowance.admitOperation()
     }
 
-    /// Returns whether a scan may continue; if not, the next `admitRange` refuses the transaction.
+    /// Returns whether a scan may continue; if not, the next `checkReadBudget` refuses the transaction.
     private func mayContinue() -> Bool {
         sendHeartbeats()
         allowance.readClock()
@@ -84,7 +84,7 @@ package struct TxnView {
             }
             return (hasKeys, true)
         }
-        try admitRange()
+        try checkReadBudget()
         if result.any { return result.all }
         // A value compare on a missing key always fails, even against the empty value (T8).
         return !wantsValue && compare.passesOnMissingKey
@@ -163,10 +163,10 @@ package struct TxnView {
                 #endif
                 guard isAvailable else { throw .refused(.compacted) }
                 guard lists.hasPut, !lists.hasDeleted else { break }
-                try admitRange()
+                try checkReadBudget()
                 lists.bytes += try resultBytes(request)
                 // Check the read budget again: running out of it during execution, after the put, would fail the batch.
-                try admitRange()
+                try checkReadBudget()
                 guard lists.bytes <= responseBytesMax else {
                     throw .refused(.responseTooLarge)
                 }

@@ -259,7 +259,7 @@ final class ServerNode {
 
     /// Transfers leadership, so that the remaining members need not wait for an election timeout.
     private func transferLeadership() {
-        guard status.leader == identity.member, !status.readsLocally else { return }
+        guard status.leader == identity.member, !status.leadsAsSoleVoter else { return }
         inbox.add(.leave)
         let deadline = MonotonicClock.now.advanced(
             milliseconds: UInt64(configuration.electionTimeoutMilliseconds))
@@ -304,7 +304,7 @@ final class ServerNode {
                 peers.directory.set(rows, removed: removed)
                 files?.set(rows)
                 guard let row = rows.first(where: { $0.id == member.id }) else { break }
-                peers.update(peers.directory.reachable)
+                peers.update(peers.directory.peersToDial)
                 let isLearner = peers.inbox.status.isLearner
                 for reason in ClientGate.conditions(in: row, of: member, isLearner: isLearner) {
                     portOpener.record(reason)

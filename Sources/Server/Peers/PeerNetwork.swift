@@ -133,7 +133,7 @@ final class PeerNetwork: @unchecked Sendable {
 
     /// Connects to all known peers; callable from any thread.
     func connect() {
-        onLoop { [self] in update(directory.reachable) }
+        onLoop { [self] in update(directory.peersToDial) }
     }
 
     /// Connects to the current members, and schedules the disconnection of removed ones.
@@ -281,7 +281,7 @@ final class PeerNetwork: @unchecked Sendable {
         -> Bool
     {
         // A member that is not in the directory counts as tried, so that the next attempt goes to another member.
-        guard let row = directory.reachable.first(where: { $0.member == member }) else {
+        guard let row = directory.peersToDial.first(where: { $0.member == member }) else {
             return true
         }
         return snapshots.fetch(

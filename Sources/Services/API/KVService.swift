@@ -45,7 +45,7 @@ final class KVService {
 
     private func range(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in try request.validate() }
-        if request.serializable || context.status.readsLocally {
+        if request.serializable || context.status.leadsAsSoleVoter {
             let hasRun = try pacer.runNow { () throws(CallFailure) in
                 try localRange(call, request)
             }
@@ -73,7 +73,7 @@ final class KVService {
     private func whenReadable(
         _ call: any ServiceCall, isSerializable: Bool, _ read: @escaping ReadPacer.Read
     ) throws(CallFailure) {
-        guard isSerializable || context.status.readsLocally else {
+        guard isSerializable || context.status.leadsAsSoleVoter else {
             return try replicaClient.whenLinearizable(call, read)
         }
         try pacer.run(call, read)

@@ -155,7 +155,7 @@ extension TxnView {
     ) throws(RequestFailure) -> [UInt8] {
         var responses = DeferredLengths()
         for case .range(let request) in path.succeeded ? txn.success : txn.failure {
-            try admitRange()
+            try checkReadBudget()
             let bytes = try RangeOperation.inTxn(
                 request, in: self, headerRevision: revision, newest: revision,
                 responseBytes: responses.count)

@@ -208,7 +208,7 @@ package final class ReplicaClient {
         #if SIMULATION
             if ServerBug.localRead.isPlanted { return try read() }
         #endif
-        if context.status.readsLocally { return try read() }
+        if context.status.leadsAsSoleVoter { return try read() }
         guard !context.status.isStalled else { throw CallFailure(.noLeader) }
         try admitWaiting(call)
         let waiting = ReadBatcher.Read(

@@ -197,7 +197,7 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void,
         _ body: @escaping () throws(CallFailure) -> V2Response
     ) -> (any ServiceCall)? {
-        let isLocal = !isLinearizable || context.status.readsLocally
+        let isLocal = !isLinearizable || context.status.leadsAsSoleVoter
         if isLocal, reads.pacer.runNow({ completion(Result(catching: body).mapError(\.status)) }) {
             return nil
         }

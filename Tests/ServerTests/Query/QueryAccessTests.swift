@@ -13,9 +13,9 @@ import Testing
     private func query(_ rig: GuardedRig, token: String?, during change: () -> Void) -> FakeCall {
         let call = FakeCall()
         call.credentials = Credentials(token: token, commonName: nil)
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         rig.begin(call, .query, QueryRequest.with { $0.sql = "SELECT * FROM keys" }.encoded())
-        rig.rig.status.readsLocally = true
+        rig.rig.status.leadsAsSoleVoter = true
         let held = rig.loop.takeSubmitted()
         #expect(call.isOpen)
         change()

@@ -260,7 +260,7 @@ import Transport
         try Self.onLoop(of: member) { member.lostLeader() }
         // Then it dials that one where it says that it is
         #expect(connects())
-        let urls = member.directory.reachable.first { $0.id == 2 }?.peerURLs
+        let urls = member.directory.peersToDial.first { $0.id == 2 }?.peerURLs
         #expect(urls == ["http://127.0.0.1:1", "http://127.0.0.1:9"])
         other.stop()
         member.stop()

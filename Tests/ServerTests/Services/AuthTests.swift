@@ -279,7 +279,7 @@ import Transport
         let rig = try GuardedRig.enabled()
         let token = try #require(rig.logIn("root", "r"))
         // A member that is behind, and not alone
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let early = "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)"
         let calls = (0..<2).map { _ in FakeCall() }
         for call in calls {
@@ -292,7 +292,7 @@ import Transport
             return
         }
         // Up to date, there is still no such login
-        rig.rig.status.readsLocally = true
+        rig.rig.status.leadsAsSoleVoter = true
         rig.run()
         for call in calls {
             #expect(call.status == EtcdError.invalidAuthToken.status && !call.isPaused)
@@ -306,7 +306,7 @@ import Transport
     @Test("token: messages that wait for one are bounded in bytes, and let go with their calls")
     func tokenAheadBounds() throws {
         let rig = try GuardedRig.enabled()
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         rig.rig.status.leader = nil
         let message = [UInt8](repeating: 0, count: 2 << 20)
         let calls = (0..<10).map { _ in FakeCall() }

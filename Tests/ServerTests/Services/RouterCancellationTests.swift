@@ -35,7 +35,7 @@ import Transport
     func manyWaitingReads() throws {
         let rig = try RouterRig()
         put(rig, "k", Bytes([UInt8](repeating: 1, count: 1_000_000)))
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let calls = (0..<100).map { _ in rig.call(.range, RangeRequest(key: "k").encoded()) }
         guard case .call(let ticket)? = rig.loop.takeSubmitted().first?.origin else {
             Issue.record("nobody was asked")
@@ -152,7 +152,7 @@ import Transport
     @Test("reads that wait in vain for a read index count as one that failed")
     func missedReadIndex() throws {
         let rig = try RouterRig()
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let calls = (0..<3).map { _ in rig.call(.range, RangeRequest(key: "k").encoded()) }
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
         #expect(calls.allSatisfy { $0.status == EtcdError.timeout.status })
@@ -317,7 +317,7 @@ import Transport
     @Test("reads that wait for an index ask the next question once one is answered, or refused")
     func queries() throws {
         let rig = try RouterRig()
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         var request = RangeRequest()
         request.key = "k"
         var calls: [FakeCall] = []
@@ -362,7 +362,7 @@ import Transport
         let token = try #require(rig.logIn("root", "r"))
         rig.call(.leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded(), token: token)
         // The login of this token has yet to come here.
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let call = FakeCall()
         call.credentials = Credentials(
             token: "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)")
@@ -375,7 +375,7 @@ import Transport
             return call
         }
         // Without auth any token will do.
-        rig.rig.status.readsLocally = true
+        rig.rig.status.leadsAsSoleVoter = true
         #expect(rig.call(.authDisable, [], token: token).status == .ok)
         #expect(call.isOpen && call.messages.isEmpty)
         rig.router.take(.readable(query))

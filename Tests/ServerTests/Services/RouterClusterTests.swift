@@ -67,7 +67,7 @@ import Transport
         #expect(response.members.map(\.id) == [ReplicaRig.identity.memberID])
         #expect(response.clusterID == ReplicaRig.identity.clusterID)
         // A member that is not alone has to ask
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let quorum = rig.call(.memberList, MemberListRequest(linearizable: true).encoded())
         #expect(quorum.messages.isEmpty && quorum.isOpen)
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {

@@ -28,7 +28,7 @@ import Transport
     @Test("snapshots: one waits until it has everything that was acknowledged, unless nobody leads")
     func linearizable() throws {
         let rig = try RouterRig()
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         let call = stalled(rig)
         #expect(call.isOpen && !isRunning(call))
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {

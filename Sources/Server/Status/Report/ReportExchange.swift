@@ -76,7 +76,7 @@ extension PeerNetwork {
 
     /// Passes the current members and link states to the observer.
     func publishView() {
-        let rows = directory.members.isEmpty ? directory.reachable : directory.members
+        let rows = directory.members.isEmpty ? directory.peersToDial : directory.members
         var view = MemberObserver.PeerView(leaderChanges: reports.leaderChanges.changes)
         view.members = rows.map { row in
             var member = WireMember(row)

@@ -177,10 +177,10 @@ import TestSupport
     func growing() throws {
         let cluster = try ClusterWorld(1)
         _ = try #require(cluster.awaitLeader())
-        #expect(cluster[0].status.readsLocally)
+        #expect(cluster[0].status.leadsAsSoleVoter)
         let (place, _) = try Self.add(cluster, isLearner: false)
         cluster.run(milliseconds: 1000)
-        #expect(!cluster[0].status.readsLocally)
+        #expect(!cluster[0].status.leadsAsSoleVoter)
         #expect(Self.voters(cluster[place]) == 2)
         guard case .response? = cluster.ask(place, .put("two", "1")) else {
             Issue.record("no answer")

@@ -232,7 +232,7 @@ import Testing
         // Nor does one with older data know of members that this one does not.
         #expect(directory.admits(Self.hello(3, last: 8)) != .accept)
         #expect(directory.admits(Self.hello(3)) == .accept)
-        #expect(directory.isProvisionalPeer(3) && directory.reachable.map(\.id) == [1, 2, 3])
+        #expect(directory.isProvisionalPeer(3) && directory.peersToDial.map(\.id) == [1, 2, 3])
         #expect(directory.members.map(\.id) == [1, 2])
         #expect(directory.admits(Self.hello(7)) != .accept)
         // It leads: an older table that lacks it does not cut it off, and it may connect again.
@@ -241,7 +241,7 @@ import Testing
         #expect(directory.isProvisionalPeer(3) && directory.admits(Self.hello(3)) == .accept)
         // Once it is in the table it is none any more.
         directory.set([Self.row(1), Self.row(3)], removed: [2, 7])
-        #expect(!directory.isProvisionalPeer(3) && directory.reachable.map(\.id) == [1, 3])
+        #expect(!directory.isProvisionalPeer(3) && directory.peersToDial.map(\.id) == [1, 3])
     }
 
     /// If a member is down while another moves, it finds nobody at the old address, and without this it does not answer
@@ -255,7 +255,7 @@ import Testing
         directory.set([Self.row(1), Self.row(2), Self.row(3)], removed: [])
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func urls(_ id: UInt64) -> [String] {
-            directory.reachable.first { $0.id == id }?.peerURLs ?? []
+            directory.peersToDial.first { $0.id == id }?.peerURLs ?? []
         }
         let old = urls(2)
         // Nor is an old copy believed before there is an incarnation, in the midst of an upgrade.
@@ -309,7 +309,7 @@ import Testing
         directory.set([1, 2, 3].map(Self.row), removed: [])
         #expect(directory.admits(Self.hello(4)) == .accept && !directory.isProvisionalPeer(4))
         #expect(directory.admits(Self.hello(6)) != .accept)
-        #expect(directory.reachable.map(\.id) == [1, 2, 3, 4, 5])
+        #expect(directory.peersToDial.map(\.id) == [1, 2, 3, 4, 5])
         #expect(directory.members.map(\.id) == [1, 2, 3])
         #expect(directory.respond(to: BootstrapRequest(), by: Self.identity) == nil)
         // One that was removed before this member joined is let go, whoever told of it.
@@ -319,7 +319,7 @@ import Testing
         // With its own addition the tables are the newest word.
         directory.set([1, 5].map(Self.row), removed: [2, 3])
         #expect(directory.admits(Self.hello(4)) != .accept)
-        #expect(directory.reachable.map(\.id) == [1, 5])
+        #expect(directory.peersToDial.map(\.id) == [1, 5])
         #expect(directory.respond(to: BootstrapRequest(), by: Self.identity)?.members.count == 2)
     }
 
@@ -364,7 +364,7 @@ import Testing
         #expect(!isMet(2))
         status.leader = nil
         #expect(isMet(2))
-        let urls = directory.reachable.first { $0.id == 2 }?.peerURLs
+        let urls = directory.peersToDial.first { $0.id == 2 }?.peerURLs
         #expect(urls == ["http://127.0.0.1:2382", "http://127.0.0.1:9000"])
     }
 }

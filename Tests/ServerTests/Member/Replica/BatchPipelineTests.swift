@@ -58,25 +58,27 @@ import Testing
         let begun = Tick(milliseconds: 100)
         batches.begin(now: begun)
         for index in 1...2 as ClosedRange<UInt64> {
-            #expect(batches.hasWindow(isSoleVoter: true, now: begun))
-            #expect(batches.hasWindow(isSoleVoter: false, now: begun))
+            #expect(batches.canStartBatch(isSoleVoter: true, now: begun))
+            #expect(batches.canStartBatch(isSoleVoter: false, now: begun))
             batches.add(Self.batch(LogIndex(index)))
         }
         let later = Tick(milliseconds: 120)
-        #expect(!batches.hasWindow(isSoleVoter: true, now: later))
-        #expect(!batches.hasWindow(isSoleVoter: false, now: Tick(milliseconds: 119)))
+        #expect(!batches.canStartBatch(isSoleVoter: true, now: later))
+        #expect(!batches.canStartBatch(isSoleVoter: false, now: Tick(milliseconds: 119)))
         #expect(
-            batches.hasWindow(isSoleVoter: false, now: later) && batches.nextExtraBatchAt == later)
+            batches.canStartBatch(isSoleVoter: false, now: later)
+                && batches.nextExtraBatchAt == later)
         for index in 3...16 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }
         #expect(
-            !batches.hasWindow(isSoleVoter: false, now: later) && batches.nextExtraBatchAt == nil)
+            !batches.canStartBatch(isSoleVoter: false, now: later)
+                && batches.nextExtraBatchAt == nil)
     }
 
     @Test("a batch runs again once for each corrupt page, until a batch succeeds")
     func repeats() {
         var pipeline = BatchPipeline()
         let areAllowed = [7, 8, 7].map { pipeline.allowRepeat(for: $0) }
-        pipeline.noteExecuted()
+        pipeline.resetRepeatedPages()
         let isAllowedAgain = pipeline.allowRepeat(for: 7)
         #expect(areAllowed == [true, true, false] && isAllowedAgain)
     }

@@ -249,11 +249,11 @@ import Transport
             for ticket in reported + 1...saved.rawValue {
                 rig.replica.saved(through: LogTicket(ticket))
                 rig.turn()
-                if rig.status.readsLocally { #expect(try rig.content().keys.isEmpty) }
+                if rig.status.leadsAsSoleVoter { #expect(try rig.content().keys.isEmpty) }
             }
             reported = saved.rawValue
         }
-        #expect(rig.status.readsLocally)
+        #expect(rig.status.leadsAsSoleVoter)
     }
 
     @Test("start: questions about leases wait for a leader, reads for the first commit")
@@ -267,10 +267,10 @@ import Transport
             now: Tick(milliseconds: rig.now))
         #expect(rig.output.outcome(of: early) == nil)
         rig.start()
-        #expect(!rig.status.readsLocally)
+        #expect(!rig.status.leadsAsSoleVoter)
         #expect(!rig.output.reports.contains(.readable))
         rig.settle()
-        #expect(rig.status.readsLocally)
+        #expect(rig.status.leadsAsSoleVoter)
         #expect(rig.output.outcome(of: early) != nil)
         #expect(rig.output.reports.contains(.becameLeader(term: 1)))
         #expect(rig.output.reports.contains(.readable))
@@ -329,7 +329,7 @@ import Transport
         }
         #expect(rig.output.outcome(of: read) == stopped || rig.output.readable == [read])
         #expect(rig.output.outcomes.allSatisfy { $0.outcome == stopped })
-        #expect(!rig.status.readsLocally)
+        #expect(!rig.status.leadsAsSoleVoter)
         #expect(rig.replica.failure != nil)
         #expect(rig.replica.nextWake == nil)
         #expect(try rig.content().keys.isEmpty)

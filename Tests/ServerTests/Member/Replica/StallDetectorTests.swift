@@ -117,7 +117,7 @@ import Transport
     @Test("a member that stands still refuses what it could not answer, and passes the rest on")
     func refusals() throws {
         let rig = try RouterRig()
-        rig.rig.status.readsLocally = false
+        rig.rig.status.leadsAsSoleVoter = false
         rig.rig.status.isStalled = true
         func status(_ method: Method, _ message: [UInt8]) -> RPCStatus? {
             rig.call(method, message).status

@@ -29,8 +29,8 @@ import Testing
         for (digest, user) in [(1, 7), (2, 7), (3, 8), (4, 8)] as [(UInt8, UInt8)] {
             try registry.add(Self.row(digest, of: user), now: Tick(milliseconds: 0))
         }
-        try registry.endAll(of: [7])
-        try registry.end([[3], [9]])
+        try registry.removeAll(of: [7])
+        try registry.remove([[3], [9]])
         #expect(try digests() == [[4]])
         #expect(registry.clock.count == 1)
         // When another leads, which does not know when it was used
@@ -38,7 +38,7 @@ import Testing
         #expect(next.clock.nextDeadline == Tick(milliseconds: 150))
         next.keepDeadlines(of: registry.clock)
         #expect(next.clock.nextDeadline == Tick(milliseconds: 100))
-        try next.endAll()
+        try next.removeAll()
         #expect(try digests().isEmpty)
         #expect(next.clock.count == 0)
     }
