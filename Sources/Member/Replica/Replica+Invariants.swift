@@ -10,7 +10,7 @@ extension Replica {
     func checkResponse(dependingOn index: LogIndex) {
         precondition(
             index <= node.commit,
-            "an answer leaves that rests on entry \(index.rawValue), committed \(node.commit.rawValue)"
+            "a response depends on entry \(index.rawValue), committed \(node.commit.rawValue)"
         )
     }
 
@@ -31,6 +31,6 @@ extension Replica {
             "batch \(open.upperBound.rawValue) in flight, last \(node.last.index.rawValue)")
         precondition(
             published < open.lowerBound,
-            "batch \(open.lowerBound.rawValue) was not answered, published \(published.rawValue)")
+            "batch \(open.lowerBound.rawValue) has no response, published \(published.rawValue)")
     }
 }

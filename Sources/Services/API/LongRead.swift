@@ -173,6 +173,6 @@ struct LongReadQueue {
     func checkInvariants() {
         precondition(
             sending.isEmpty ? heldBytes == 0 : heldBytes >= 0,
-            "\(heldBytes) bytes held for \(sending.count) answers")
+            "\(heldBytes) bytes held for \(sending.count) responses")
     }
 }

@@ -59,7 +59,7 @@ struct ServiceTable {
     init(_ services: [[Method: MethodHandler]]) {
         handlers = Method.allCases.map { method in
             let found = services.compactMap { $0[method] }
-            precondition(found.count == 1, "\(found.count) services answer \(method)")
+            precondition(found.count == 1, "\(found.count) services handle \(method)")
             return found[0]
         }
     }

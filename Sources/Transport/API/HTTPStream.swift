@@ -30,14 +30,14 @@ public final class HTTPStream: @unchecked Sendable {
     /// Sends a complete response; on a WebSocket, sends the body as one message and closes the connection.
     public func respond(_ response: HTTPResponse) {
         guard isOpen else { return }
-        precondition(!hasBegun || isWebSocket, "the answer has begun already")
+        precondition(!hasBegun || isWebSocket, "the response has begun already")
         detach()?.respond(response)
     }
 
     /// Starts a streamed response by sending its status and headers.
     public func begin(status: Int, headers: [(String, String)]) {
         guard isOpen else { return }
-        precondition(!hasBegun, "the answer has begun already")
+        precondition(!hasBegun, "the response has begun already")
         hasBegun = true
         sink?.begin(HTTPResponse(status: status, headers: headers))
     }
@@ -47,14 +47,14 @@ public final class HTTPStream: @unchecked Sendable {
     /// - Parameter endsMessage: whether these bytes complete a WebSocket message.
     public func write(_ bytes: [UInt8], endsMessage: Bool = true) {
         guard isOpen, !bytes.isEmpty else { return }
-        precondition(hasBegun || isWebSocket, "the answer has not begun")
+        precondition(hasBegun || isWebSocket, "the response has not begun")
         sink?.write(bytes, endsMessage: endsMessage)
     }
 
     /// Ends the response after the queued bytes.
     public func end() {
         guard isOpen else { return }
-        precondition(hasBegun || isWebSocket, "the answer has not begun")
+        precondition(hasBegun || isWebSocket, "the response has not begun")
         detach()?.end()
     }
 
