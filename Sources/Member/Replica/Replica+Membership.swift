@@ -73,7 +73,8 @@ extension Replica {
             publishedMembers.invalidate()
             return noteCorruption(corruption, because: error)
         }
-        let endsSingleNode = status.leadsAsSoleVoter && publishedMembers.gainsFirstPeer(in: rows)
+        let endsSingleNode =
+            settings.initialMembers.count <= 1 && publishedMembers.gainsFirstPeer(in: rows)
         if endsSingleNode || publishedMembers.hasMoved(in: rows) { try saveCommit() }
         let isRemoved = publishedMembers.update(rows, removed: removed, declared: declared)
         status.desiredSize = declared.count

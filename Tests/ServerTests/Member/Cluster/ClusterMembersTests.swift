@@ -56,6 +56,21 @@ import TestSupport
         }
     }
 
+    @Test(
+        "a single node remembers after a crash that its first peer started",
+        arguments: [false, true])
+    func firstPeerIsDurable(isLearner: Bool) throws {
+        let cluster = try Self.settled(1)
+        let (place, id) = try Self.add(cluster, isLearner: isLearner)
+        cluster.kill(place)
+        cluster.kill(0)
+        let restarted = try ReplicaRig(disk: cluster.disk(of: 0))
+        let rows = try restarted.read { (reader, _) throws(StorageError) in
+            try MemberTable(connection: reader.connection).all()
+        }
+        #expect(rows.first { $0.id == id }?.clientURLs.isEmpty == false)
+    }
+
     @Test("K10: a new leader calls its table old until an entry of its own term is agreed")
     func tableOfNewLeader() throws {
         let cluster = try ClusterWorld(3)

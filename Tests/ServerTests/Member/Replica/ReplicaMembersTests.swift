@@ -34,18 +34,6 @@ import TestSupport
         #expect(again.replica.tip?.executor.members == (try members(rig)))
     }
 
-    @Test("a member whose first peer has started does not restart with the table of a single node")
-    func firstPeerIsDurable() throws {
-        let rig = try ReplicaRig.started()
-        _ = rig.ask(Self.addLearner)
-        let learner = try #require(members(rig).first { $0.role == .learner })
-        _ = rig.ask(
-            .publishMember(
-                PublishMemberRequest(id: learner.id, name: "x", clientURLs: ["http://x:2"])))
-        let again = try ReplicaRig(disk: rig.disk.afterCrash(.nothing))
-        #expect(try members(again).contains { $0.clientURLs == ["http://x:2"] })
-    }
-
     @Test("change: one that is refused takes nothing else of its batch with it")
     func refused() throws {
         let rig = try ReplicaRig.started()
