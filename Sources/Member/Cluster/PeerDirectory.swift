@@ -114,8 +114,7 @@ package final class PeerDirectory {
         return found
     }
 
-    package func set(_ rows: [MemberRow], removed: [UInt64]) {
-        let removed = removed.map(MemberID.init)
+    package func set(_ rows: [MemberRow], removed: [MemberID]) {
         (self.rows, self.removed) = (rows, removed)
         hasLoadedMemberTable = true
         mayHaveUnpublishedVoter = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }

@@ -53,12 +53,12 @@ struct PublishedMembers {
 
     /// Stores the newly published table; returns true the first time that it shows this member as removed.
     mutating func update(
-        _ rows: [MemberRow], removed: [UInt64], declared: DeclaredMembers
+        _ rows: [MemberRow], removed: [MemberID], declared: DeclaredMembers
     ) -> Bool {
         (self.rows, self.declared) = (rows, declared)
         isKnown = true
         isOwnRowStale = rows.contains { $0.member == id && !$0.isPublished(as: own) }
-        guard !isRemoved, removed.contains(id.rawValue) else { return false }
+        guard !isRemoved, removed.contains(id) else { return false }
         isRemoved = true
         return true
     }

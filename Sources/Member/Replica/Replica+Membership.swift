@@ -58,13 +58,13 @@ extension Replica {
     func reloadMembers() throws(StorageError) {
         guard pages.committedState.pageCount > 0 else { return }
         let rows: [MemberRow]
-        let removed: [UInt64]
+        let removed: [MemberID]
         let declared: DeclaredMembers
         do throws(StorageError) {
             (rows, removed, declared) = try store.read { (reader, _) throws(StorageError) in
                 (
                     try MemberTable(connection: reader.connection).all(),
-                    try RemovedMemberTable(connection: reader.connection).all(),
+                    try RemovedMemberTable(connection: reader.connection).all().map(MemberID.init),
                     try DeclaredMembers(MetaTable(connection: reader.connection))
                 )
             }

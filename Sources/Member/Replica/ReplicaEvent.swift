@@ -9,7 +9,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     case becameLeader(term: Term)
     /// Another member leads; `leader` is nil if no leader is known.
     case leaderChanged(term: Term, leader: MemberID?)
-    case membersChanged([MemberRow], removed: [UInt64])
+    case membersChanged([MemberRow], removed: [MemberID])
     case corrupt(StorageError)
     /// All corrupt pages are repaired; `restarts` says whether the member must nevertheless restart.
     case repaired(restarts: Bool)

@@ -36,7 +36,8 @@ import Testing
     @Test("K5: a member hears once that it was removed")
     func removed() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
-        let hears = [[2], [1, 2], [1, 2]].map {
+        let tables: [[MemberID]] = [[2], [1, 2], [1, 2]]
+        let hears = tables.map {
             published.update([], removed: $0, declared: .anyNumber)
         }
         #expect(hears == [false, true, false])
