@@ -94,6 +94,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isFence = false
     var isRetry = false
     var isBurst = false
+    var siblingCount: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -115,6 +116,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 13: isRetry = try reader.bool(field)
             case 14: isBurst = try reader.bool(field)
             case 15: isArchive = try reader.bool(field)
+            case 16: siblingCount = try reader.uint64(field)
             default: try reader.skip(field)
             }
         }
@@ -136,6 +138,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(13, isRetry)
         writer.bool(14, isBurst)
         writer.bool(15, isArchive)
+        writer.uint64(16, siblingCount)
     }
 }
 
@@ -149,6 +152,7 @@ extension ForwardedRequestFields {
         isFence = request.isFence
         isRetry = request.isRetry
         isBurst = request.isBurst
+        siblingCount = UInt64(request.siblingCount)
         message = Bytes(request.encoded)
         if let caller = request.principal.caller {
             user = Bytes(caller.name)
@@ -224,6 +228,7 @@ extension ForwardedRequestFields {
         request.isFence = isFence
         request.isRetry = isRetry
         request.isBurst = isBurst
+        request.siblingCount = UInt8(clamping: siblingCount)
         return request
     }
 

@@ -204,7 +204,7 @@ struct ForwardTable {
             encoded: request.encoded, principal: request.principal,
             isLightlyLoaded: request.isLightlyLoaded,
             isFence: request.isFence, isRetry: request.isRetry, isBurst: request.isBurst,
-            needsTermCheck: isTraceable)
+            siblingCount: request.siblingCount, needsTermCheck: isTraceable)
     }
 
     /// Records whether the peer on a new connection refuses requests from other terms, and ends a pause.

@@ -13,11 +13,12 @@ package struct ForwardedRequest: Sendable {
     /// The body as the client sent it; see `ReplicaRequest.encoded`.
     var encoded: [UInt8] = []
     var principal = Principal.anonymous
-    /// The flags of the same names in `ReplicaRequest`, as set by the forwarding member.
+    /// The properties of the same names in `ReplicaRequest`, as set by the forwarding member.
     var isLightlyLoaded = false
     var isFence = false
     var isRetry = false
     var isBurst = false
+    var siblingCount: UInt8 = 0
     /// Whether the request may go only to a peer that refuses requests sent in another term.
     ///
     /// The sender may resend it in a later term. A peer without that check could then execute it a second time.

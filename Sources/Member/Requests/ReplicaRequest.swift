@@ -51,6 +51,8 @@ package struct ReplicaRequest: Sendable {
     package var isLightlyLoaded = false
     /// Whether its connection had reached `burstRequestsMin`, a much lower count; if so, the request is not light.
     package var isBurst = false
+    /// How many other requests of its connection were waiting when it arrived; 0 in a burst.
+    package var siblingCount: UInt8 = 0
     /// The body as the client sent it; empty if this member created or changed the request.
     ///
     /// Keeping it costs nothing, because the decoded keys and values are slices of the same bytes.

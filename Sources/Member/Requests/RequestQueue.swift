@@ -62,6 +62,15 @@ extension ReplicaRequest {
         }
     }
 
+    /// Estimates the operations that a light request's connection has waiting, assuming that its requests are alike.
+    fileprivate var connectionWork: Int {
+        var operations = 1
+        if case .txn(let txn) = body {
+            operations = max(1, txn.compare.count + max(txn.success.count, txn.failure.count))
+        }
+        return operations * (Int(siblingCount) + 1)
+    }
+
     /// Whether the request may overtake heavier requests that arrived earlier.
     var hasPriority: Bool { body.kind.isHighPriority || isLight }
 }
@@ -235,8 +244,8 @@ struct RequestQueue {
     /// Reorders the queue after an expensive batch, so that cheap requests do not wait behind all the expensive ones.
     ///
     /// Light requests move to the front, followed by the `Favored` ones. Light requests can be slow too, beside huge
-    /// keys. They are therefore ordered by size in one round of three, so that a single put passes a flood of
-    /// transactions, and by age in the others, so that none starves.
+    /// keys. In one round of three they are therefore ordered by `connectionWork` and size, so that a modest client
+    /// passes a flood. In the other rounds they are ordered by age, so that none starves.
     ///
     /// - Parameter afterOnlyLight: whether that batch had only light requests. If so, the favored requests go first, or
     ///   a steady stream of light requests would starve them.
@@ -244,7 +253,9 @@ struct RequestQueue {
         defer { favored = favored.next }
         let movable = movable
         let light = movable.filter(\.isLight).sorted {
-            favored == .small ? $0.byteCount < $1.byteCount : $0.waitingSince < $1.waitingSince
+            favored == .small
+                ? ($0.connectionWork, $0.byteCount) < ($1.connectionWork, $1.byteCount)
+                : $0.waitingSince < $1.waitingSince
         }
         var promoted: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }

@@ -130,6 +130,7 @@ package final class ReplicaClient {
         let load = kind.isHighPriority ? nil : call.load
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
         let isBurst = (body.isKeepAlive ? call.load?.isKeepAliveBurst : load?.isBurst) ?? false
+        let siblingCount = isBurst ? 0 : load?.requestCount ?? 0
         if !kind.isHighPriority { try admitWaiting(call) }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline,
@@ -139,6 +140,7 @@ package final class ReplicaClient {
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
         (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
+        request.siblingCount = UInt8(clamping: siblingCount)
         // Make the request expire somewhat before the call times out, so that the replica does not start or forward it
         // after the client has received the timeout.
         let expires = context.environment.now.advanced(

@@ -1,6 +1,7 @@
 // BurstTests.swift: many small requests at once, each of which costs the leader much time or memory.
 // Belongs here: what waits, passes and expires. Never here: the limits of one request (SlowWorkTests).
 
+import Raft
 import Testing
 
 @testable import Etcd
@@ -154,6 +155,28 @@ import Testing
             order += queue.take(1).map(\.byteCount)
         }
         #expect(order == [900, 20, 800, 700])
+    }
+
+    @Test("a larger put passes floods of transactions and of pipelined puts, also when forwarded")
+    func modestClient() throws {
+        let puts = (0..<8).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"))) }
+        let value = String(repeating: "v", count: 2000)
+        let sent: [(ReplicaRequest.Body, UInt8)] = [
+            (.txn(TxnRequest(success: puts)), 0), (.put("k", "v"), 6), (.put("k", value), 0),
+        ]
+        var (table, queue) = (ForwardTable(seed: 1), RequestQueue())
+        for (body, siblingCount) in sent {
+            var request = ReplicaRequest(origin: .replica, body: body, byteCount: 1)
+            (request.isLightlyLoaded, request.siblingCount) = (true, siblingCount)
+            let forwarded = table.add(request, leader: 1)
+            let fields = try #require(ForwardedRequestFields(forwarded))
+            queue.append(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2))
+        }
+        queue.promote()
+        queue.promote()
+        let order = queue.takeAll()
+        #expect(order[0].byteCount > 2000)
+        #expect(order.map(\.siblingCount) == [0, 6, 0])
     }
 
     @Test("bursts of keepalives leave slots for other keepalives and for small writes")
