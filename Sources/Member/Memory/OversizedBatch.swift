@@ -16,7 +16,7 @@ struct OversizedBatch {
     private let since: Tick
     /// How many snapshots have turned out to lack the batch, counted from the last advance of `commit`.
     private var uselessSnapshots = 0
-    private var isAccepted = false
+    private(set) var isAccepted = false
 
     init(_ entry: EntryID, commit: LogIndex, now: Tick) {
         (self.entry, self.commit, since) = (entry, commit, now)

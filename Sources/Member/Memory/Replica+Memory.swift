@@ -68,10 +68,14 @@ extension Replica {
         else { return false }
         if isNew { output.report(.batchExceedsBudget(index: entry.index)) }
         let electionTimeout = settings.electionTimeoutMilliseconds
+        let wasAccepted = role.followerState?.oversized?.isAccepted == true
         let decision = role.followerState?.oversized?.decide(
             now: now, electionTimeout: electionTimeout)
         if decision == .fetchSnapshot {
             output.fetchSnapshot(from: message.from, reaching: entry.index)
+        }
+        if decision == .accept, !wasAccepted {
+            output.report(.batchAcceptedBeyondBudget(index: entry.index))
         }
         return decision != .accept
     }

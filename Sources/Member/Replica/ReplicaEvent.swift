@@ -30,6 +30,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case batchRepeated(StorageError)
     /// The leader sent a batch that this member cannot apply within its memory budget.
     case batchExceedsBudget(index: LogIndex)
+    /// This member accepted such a batch after all, because the others cannot commit it alone.
+    case batchAcceptedBeyondBudget(index: LogIndex)
     /// The store has failed; the process has to stop.
     case stopped(StorageError)
     /// A compaction has removed its last row.

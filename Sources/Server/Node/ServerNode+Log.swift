@@ -18,6 +18,11 @@ extension ServerNode {
         disk" in Troubleshooting.md
         """
 
+    private static let oversizedText: Logger.Message =
+        "memory budget: a batch of the leader is too large; catching up by a snapshot if possible"
+    private static let oversizedAcceptedText: Logger.Message =
+        "memory budget: accepted a batch that is too large, because the quorum needs this member"
+
     static func log(_ event: ReplicaEvent, _ logger: Logger) {
         switch event {
         case .readable: logger.debug("the store is readable")
@@ -55,9 +60,9 @@ extension ServerNode {
                 "a cached page changed in memory and was read again; check this host's memory",
                 metadata: ["error": "\(error)"])
         case .batchExceedsBudget(let index):
-            logger.warning(
-                "a batch of the leader exceeds this member's memory limit; catching up by a snapshot if possible",
-                metadata: ["index": "\(index.rawValue)"])
+            logger.warning(oversizedText, metadata: ["index": "\(index.rawValue)"])
+        case .batchAcceptedBeyondBudget(let index):
+            logger.error(oversizedAcceptedText, metadata: ["index": "\(index.rawValue)"])
         case .logCorrupt(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",

@@ -100,6 +100,10 @@ import Testing
         cluster.isolate(2, false)
         cluster.run(milliseconds: 8000)
         #expect(try cluster[2].content().keys["k"] != nil)
+        let accepted = cluster[2].output.reports.count {
+            if case .batchAcceptedBeyondBudget = $0 { true } else { false }
+        }
+        #expect(accepted == 1)
     }
 
     @Test("users and roles grow only within the budget, and can always shrink")

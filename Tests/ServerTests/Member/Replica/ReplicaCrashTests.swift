@@ -265,7 +265,9 @@ import TestSupport
 extension ReplicaEvent {
     fileprivate var isFailure: Bool {
         switch self {
-        case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget: true
+        case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget,
+            .batchAcceptedBeyondBudget:
+            true
         case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
             .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format:
