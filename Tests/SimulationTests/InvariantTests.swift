@@ -135,6 +135,6 @@ struct InvariantTests {
             for seed in UInt64(1)...20 { _ = SimulationRun.world(scenario, seed: seed) }
         }
         let text = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
-        #expect(text.contains("an answer leaves that rests on entry"), "\(text.suffix(300))")
+        #expect(text.contains("a response depends on entry"), "\(text.suffix(300))")
     }
 }
