@@ -61,7 +61,7 @@ public final class Marks {
         case .repaired: reach(.pagesMended)
         case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
-            .batchRepeated, .batchExceedsBudget, .batchAcceptedBeyondBudget:
+            .batchRepeated, .batchExceedsBudget:
             break
         }
     }

@@ -96,6 +96,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The maximum total size of one batch's log entries, which stay in memory until the last is committed.
     var batchEntryBytes: Int { share(20, atMost: 208 << 20) }
 
+    /// The memory that a follower spends on a batch beyond its budget if the quorum needs it (`OversizedBatch`).
+    var oversizedBatchBytes: Int { 2 * share(3) }
+
     /// The size of uncommitted or unsaved entries above which no more are proposed or accepted.
     var inFlightBytes: Int { share(64, atMost: ReplicaLimits.bytesInFlightMax) }
 

@@ -2,21 +2,25 @@
 // Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
 // The follower waits for the other members to commit the batch, and then skips it by fetching a snapshot. If they lack
-// a quorum, the follower accepts the batch after all. A large batch spans several entries, which commit one by one, so
-// a committed entry does not prove that the others can commit the whole batch. Only a snapshot with the batch does.
+// a quorum, the follower accepts the batch after all, unless that would kill it. A large batch spans several entries,
+// which commit one by one, so only a snapshot with the batch proves that the others could commit all of it.
 
 internal import Raft
 
 /// A batch that exceeds this member's memory budget, proposed by a leader that did not know that budget.
-struct OversizedBatch {
-    enum Decision { case wait, fetchSnapshot, accept }
+package struct OversizedBatch {
+    package enum Decision: Sendable {
+        case wait, fetchSnapshot, accept
+        /// The quorum needs this member, but the batch does not fit into its whole memory.
+        case refuse
+    }
 
     private var entry: EntryID
     private var commit: LogIndex
     private let since: Tick
     /// How many snapshots have turned out to lack the batch, counted from the last advance of `commit`.
     private var uselessSnapshots = 0
-    private(set) var isAccepted = false
+    private(set) var decision: Decision?
 
     init(_ entry: EntryID, commit: LogIndex, now: Tick) {
         (self.entry, self.commit, since) = (entry, commit, now)
@@ -32,13 +36,23 @@ struct OversizedBatch {
 
     mutating func noteUselessSnapshot() { uselessSnapshots += 1 }
 
-    /// - Parameter electionTimeout: the election timeout, in milliseconds.
-    mutating func decide(now: Tick, electionTimeout: UInt64) -> Decision {
+    /// - Parameters:
+    ///   - electionTimeout: the election timeout, in milliseconds.
+    ///   - fitsLimit: whether the batch so far is within `MemoryBudget.oversizedBatchBytes`.
+    mutating func decide(now: Tick, electionTimeout: UInt64, fitsLimit: Bool) -> Decision {
         // The others need this member if they have not committed the entry, or if snapshots keep lacking the batch. One
         // such snapshot proves nothing, because it may have been taken before the latest commit.
         let needsThisMember = commit < entry.index || uselessSnapshots >= 2
-        if needsThisMember, now.since(since) >= 3 * electionTimeout { isAccepted = true }
-        if isAccepted { return .accept }
-        return needsThisMember || now.since(since) < electionTimeout ? .wait : .fetchSnapshot
+        let isOverdue = needsThisMember && now.since(since) >= 3 * electionTimeout
+        let next: Decision =
+            if fitsLimit, isOverdue || decision == .accept {
+                .accept
+            } else if isOverdue {
+                .refuse
+            } else {
+                needsThisMember || now.since(since) < electionTimeout ? .wait : .fetchSnapshot
+            }
+        decision = next
+        return next
     }
 }

@@ -61,27 +61,39 @@ extension Replica {
     private func defersOversized(
         _ entries: [Entry], after previous: EntryID, commit: LogIndex, in message: Message
     ) -> Bool {
+        let memory = settings.memory
         guard message.term == node.term, previous.index <= node.last.index,
-            let entry = firstOversized(of: entries, after: previous), entry.index > node.applied,
+            let entry = firstOversized(
+                of: entries, after: previous,
+                fits: { $0 <= 2 * memory.batchPageBytes && $1 <= 2 * memory.batchEntryBytes }),
+            entry.index > node.applied,
             entry.index > node.last.index || node.entry(at: entry.index).id != entry,
-            let isNew = role.followerState?.noteOversized(entry, commit: commit, now: now)
+            role.followerState != nil
         else { return false }
-        if isNew { output.report(.batchExceedsBudget(index: entry.index)) }
+        role.followerState?.noteOversized(entry, commit: commit, now: now)
+        // Entries count twice, because the log's queue copies them.
+        let fitsLimit =
+            firstOversized(of: entries, after: previous) {
+                $0 + 2 * $1 <= memory.oversizedBatchBytes
+            } == nil
+        let before = role.followerState?.oversized?.decision
         let electionTimeout = settings.electionTimeoutMilliseconds
-        let wasAccepted = role.followerState?.oversized?.isAccepted == true
         let decision = role.followerState?.oversized?.decide(
-            now: now, electionTimeout: electionTimeout)
+            now: now, electionTimeout: electionTimeout, fitsLimit: fitsLimit)
+        if let decision, decision != before {
+            output.report(.batchExceedsBudget(index: entry.index, decision))
+        }
         if decision == .fetchSnapshot {
             output.fetchSnapshot(from: message.from, reaching: entry.index)
-        }
-        if decision == .accept, !wasAccepted {
-            output.report(.batchAcceptedBeyondBudget(index: entry.index))
         }
         return decision != .accept
     }
 
-    /// The first entry that takes its batch past twice this member's own limit on batches; nil if there is none.
-    private func firstOversized(of entries: [Entry], after previous: EntryID) -> EntryID? {
+    /// The first entry with which its batch no longer `fits`; nil if there is none.
+    private func firstOversized(
+        of entries: [Entry], after previous: EntryID,
+        fits: (_ pageBytes: Int, _ entryBytes: Int) -> Bool
+    ) -> EntryID? {
         guard !entries.isEmpty else { return nil }
         var (pageBytes, entryBytes, term) = (0, 0, previous.term)
         var index = previous.index
@@ -96,9 +108,7 @@ extension Replica {
             if entry.id.term != term { (pageBytes, entryBytes, term) = (0, 0, entry.id.term) }
             pageBytes += entry.pageBytes
             entryBytes += entry.byteCount
-            guard pageBytes <= 2 * settings.memory.batchPageBytes,
-                entryBytes <= 2 * settings.memory.batchEntryBytes
-            else { return entry.id }
+            guard fits(pageBytes, entryBytes) else { return entry.id }
             if !entry.isContinued { (pageBytes, entryBytes) = (0, 0) }
         }
         return nil

@@ -25,13 +25,12 @@ struct FollowerState {
         return bytes
     }
 
-    /// Notes an entry whose batch exceeds this member's memory budget; returns whether that batch is new.
-    mutating func noteOversized(_ entry: EntryID, commit: LogIndex, now: Tick) -> Bool {
+    /// Notes an entry whose batch exceeds this member's memory budget.
+    mutating func noteOversized(_ entry: EntryID, commit: LogIndex, now: Tick) {
         refusedBytes = max(1, refusedBytes)
         committed = max(committed, commit)
-        if oversized?.continues(with: entry, commit: commit) == true { return false }
+        if oversized?.continues(with: entry, commit: commit) == true { return }
         oversized = OversizedBatch(entry, commit: commit, now: now)
-        return true
     }
 
     static func byteCount(of entries: [Entry]) -> Int { entries.reduce(0) { $0 + $1.byteCount } }

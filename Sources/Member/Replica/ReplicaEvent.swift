@@ -29,9 +29,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// A batch was discarded because of this transient error, and its requests are executed again.
     case batchRepeated(StorageError)
     /// The leader sent a batch that this member cannot apply within its memory budget.
-    case batchExceedsBudget(index: LogIndex)
-    /// This member accepted such a batch after all, because the others cannot commit it alone.
-    case batchAcceptedBeyondBudget(index: LogIndex)
+    case batchExceedsBudget(index: LogIndex, OversizedBatch.Decision)
     /// The store has failed; the process has to stop.
     case stopped(StorageError)
     /// A compaction has removed its last row.

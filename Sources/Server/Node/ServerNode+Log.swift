@@ -18,10 +18,22 @@ extension ServerNode {
         disk" in Troubleshooting.md
         """
 
-    private static let oversizedText: Logger.Message =
-        "memory budget: a batch of the leader is too large; catching up by a snapshot if possible"
-    private static let oversizedAcceptedText: Logger.Message =
-        "memory budget: accepted a batch that is too large, because the quorum needs this member"
+    private static func log(_ decision: OversizedBatch.Decision, index: LogIndex, _ logger: Logger)
+    {
+        let step: String
+        switch decision {
+        case .wait: step = "waiting for the other members to commit it"
+        case .fetchSnapshot: step = "catching up by a snapshot"
+        case .accept: step = "accepting it, because the quorum needs this member"
+        case .refuse:
+            step =
+                "writes are blocked: start the other members, or raise this member's memory limit"
+        }
+        logger.log(
+            level: decision == .refuse ? .error : .warning,
+            "memory budget: a batch of the leader is too large; \(step)",
+            metadata: ["index": "\(index.rawValue)"])
+    }
 
     static func log(_ event: ReplicaEvent, _ logger: Logger) {
         switch event {
@@ -59,10 +71,7 @@ extension ServerNode {
             logger.error(
                 "a cached page changed in memory and was read again; check this host's memory",
                 metadata: ["error": "\(error)"])
-        case .batchExceedsBudget(let index):
-            logger.warning(oversizedText, metadata: ["index": "\(index.rawValue)"])
-        case .batchAcceptedBeyondBudget(let index):
-            logger.error(oversizedAcceptedText, metadata: ["index": "\(index.rawValue)"])
+        case .batchExceedsBudget(let index, let decision): log(decision, index: index, logger)
         case .logCorrupt(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",

@@ -44,7 +44,9 @@ import Testing
     }
 
     /// A leader that has never heard from member 2, and a write that is too large for that member.
-    private func uninformedLeader() throws -> (ClusterWorld, Int, ReplicaRequest.Body) {
+    private func uninformedLeader(bytes: Int = 350_000) throws -> (
+        ClusterWorld, Int, ReplicaRequest.Body
+    ) {
         let cluster = try ClusterWorld(3) { settings in
             if settings.member.id == ClusterWorld.id(2) { settings.constrain(to: Self.small) }
             (settings.executor.acceptedFormat, settings.partBytesMax) = (.encodedValues, 100_000)
@@ -60,7 +62,7 @@ import Testing
         }
         let leader = try #require(cluster.awaitLeader(not: 2))
         var random = WireRandom(seed: 1)
-        let value = (0..<900_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        let value = (0..<bytes).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         return (cluster, leader, .put(PutRequest(key: Bytes("k"), value: Bytes(value))))
     }
 
@@ -79,7 +81,7 @@ import Testing
         let entry = EntryID(term: Term(1), index: LogIndex(5))
         var batch = OversizedBatch(entry, commit: LogIndex(6), now: Tick(milliseconds: 0))
         func decide() -> OversizedBatch.Decision {
-            batch.decide(now: Tick(milliseconds: 9000), electionTimeout: 1000)
+            batch.decide(now: Tick(milliseconds: 9000), electionTimeout: 1000, fitsLimit: true)
         }
         batch.noteUselessSnapshot()
         #expect(decide() == .fetchSnapshot)
@@ -100,10 +102,29 @@ import Testing
         cluster.isolate(2, false)
         cluster.run(milliseconds: 8000)
         #expect(try cluster[2].content().keys["k"] != nil)
-        let accepted = cluster[2].output.reports.count {
-            if case .batchAcceptedBeyondBudget = $0 { true } else { false }
+        #expect(decisions(of: cluster[2]) == [.wait, .accept])
+    }
+
+    private func decisions(of rig: ReplicaRig) -> [OversizedBatch.Decision] {
+        rig.output.reports.compactMap {
+            if case .batchExceedsBudget(_, let decision) = $0 { decision } else { nil }
         }
-        #expect(accepted == 1)
+    }
+
+    @Test("a batch that would kill a needed member is refused until another member returns")
+    func oversizedFatal() throws {
+        let (cluster, leader, write) = try uninformedLeader(bytes: 900_000)
+        cluster.kill(1 - leader)
+        cluster[leader].send(write)
+        cluster.settle()
+        cluster.isolate(2, false)
+        cluster.run(milliseconds: 8000)
+        #expect(decisions(of: cluster[2]).last == .refuse)
+        #expect(try cluster[2].content().keys["k"] == nil)
+        try cluster.start(1 - leader, initialMembers: 3)
+        cluster.run(milliseconds: 5000)
+        #expect(try cluster[leader].content().keys["k"] != nil)
+        #expect(cluster.snapshotFetches.contains { $0.member == 2 })
     }
 
     @Test("users and roles grow only within the budget, and can always shrink")

@@ -265,8 +265,7 @@ import TestSupport
 extension ReplicaEvent {
     fileprivate var isFailure: Bool {
         switch self {
-        case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget,
-            .batchAcceptedBeyondBudget:
+        case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget:
             true
         case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
