@@ -244,8 +244,7 @@ struct RequestQueue {
     /// Reorders the queue after an expensive batch, so that cheap requests do not wait behind all the expensive ones.
     ///
     /// Light requests move to the front, followed by the `Favored` ones. Light requests can be slow too, beside huge
-    /// keys. In one round of three they are therefore ordered by `connectionWork` and size, so that a modest client
-    /// passes a flood. In the other rounds they are ordered by age, so that none starves.
+    /// keys, so their order rotates as well, and no one kind of flood can hold up the others in every round.
     ///
     /// - Parameter afterOnlyLight: whether that batch had only light requests. If so, the favored requests go first, or
     ///   a steady stream of light requests would starve them.
@@ -253,9 +252,12 @@ struct RequestQueue {
         defer { favored = favored.next }
         let movable = movable
         let light = movable.filter(\.isLight).sorted {
-            favored == .small
-                ? ($0.connectionWork, $0.byteCount) < ($1.connectionWork, $1.byteCount)
-                : $0.waitingSince < $1.waitingSince
+            switch favored {
+            case .isolated:
+                ($0.isTiny ? 1 : 0, $0.waitingSince) < ($1.isTiny ? 1 : 0, $1.waitingSince)
+            case .small: ($0.connectionWork, $0.byteCount) < ($1.connectionWork, $1.byteCount)
+            case .oldest: $0.waitingSince < $1.waitingSince
+            }
         }
         var promoted: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }

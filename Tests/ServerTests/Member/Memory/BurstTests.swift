@@ -179,6 +179,14 @@ import Testing
         #expect(order.map(\.siblingCount) == [0, 6, 0])
     }
 
+    @Test("a larger light request passes a flood of tiny ones")
+    func floodOfTiny() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: [30, 20, 2000].map { Self.put($0) })
+        queue.promote()
+        #expect(queue.takeAll().map(\.byteCount) == [2000, 30, 20])
+    }
+
     @Test("bursts of keepalives leave slots for other keepalives and for small writes")
     func keepAliveFlood() throws {
         var keepAlive = ReplicaRequest(
