@@ -5,6 +5,7 @@
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
+//                                   16 sibling count
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // A round numbers the heartbeats that confirm a leader for linearizable reads. Each frame carries its sender's term and
