@@ -1,6 +1,7 @@
 // Survey+Operation.swift: findings about load, latency, clocks, releases and settings.
 // Belongs here: these rules, their thresholds and messages. Never here: availability, storage and certificates.
 
+internal import Calls
 internal import Formatting
 
 extension Survey {
@@ -80,13 +81,18 @@ extension Survey {
     }
 
     private var connectionLimit: Finding? {
-        names(where: .atConnectionLimit).map {
+        let lacksMemory = reporting.contains {
+            $0.report.memoryShortages.contains(MemoryShortage.connectionRefused.name)
+        }
+        let (limit, setting) =
+            lacksMemory
+            ? ("memory budget", "the memory limit")
+            : ("limit of open files", "LimitNOFILE= in the systemd unit")
+        return names(where: .atConnectionLimit).map {
             Finding(
                 .connectionLimit, .degradation, "Client connections are refused.",
-                evidence: ["\($0) reached the limit of open files in the last minute."],
-                fix:
-                    "Find clients that leak connections with \"ss -tn\", or raise LimitNOFILE= in the systemd unit."
-            )
+                evidence: ["\($0) reached the \(limit) in the last minute."],
+                fix: "Find clients that leak connections with \"ss -tn\", or raise \(setting).")
         }
     }
 

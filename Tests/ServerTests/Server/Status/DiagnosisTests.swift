@@ -40,6 +40,18 @@ import Testing
         #expect(diagnosis.verdict == "degraded, tolerates no failure")
     }
 
+    @Test(arguments: [([], "LimitNOFILE="), (["connection-refused"], "the memory limit")])
+    func refusedConnectionsNameTheirCause(shortages: [String], remedy: String) {
+        let full = reports {
+            $0.set(.atConnectionLimit)
+            $0.memoryShortages = shortages
+        }
+        let finding = Diagnosis(Survey(reports: full)).findings.first {
+            $0.kind == .connectionLimit
+        }
+        #expect(finding?.fix.contains(remedy) == true)
+    }
+
     @Test func entriesInFlightAreNoLag() {
         let busy = reports {
             ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
