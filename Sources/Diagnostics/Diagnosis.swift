@@ -98,7 +98,7 @@ package struct Diagnosis {
 
     var state: State {
         guard !survey.members.isEmpty else { return .unknown }
-        guard survey.tolerance >= 0 else { return .unavailable }
+        guard survey.tolerance >= 0, survey.refusedBatch == nil else { return .unavailable }
         if survey.leader?.report?.alarms.isEmpty == false { return .readOnly }
         let allFollow = survey.members.allSatisfy(survey.isFollowing)
         return allFollow && findings.allSatisfy { $0.impact == .risk } ? .healthy : .degraded

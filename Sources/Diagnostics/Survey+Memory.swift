@@ -5,7 +5,18 @@ internal import Calls
 internal import Member
 
 extension Survey {
-    var memoryFindings: [Finding] { [memoryShortage, memoryLimit].compactMap { $0 } }
+    var memoryFindings: [Finding] { [refusedBatch, memoryShortage, memoryLimit].compactMap { $0 } }
+
+    var refusedBatch: Finding? {
+        let evidence = reporting.filter { $0.report.has(.refusesBatch) }.map { name, report in
+            "\(name) cannot hold it with a limit of \(report.memoryLimitBytes >> 20) MiB."
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .memoryLimit, .critical, "A batch is too large for the quorum, so writes fail.",
+            evidence: evidence,
+            fix: "Start any member that is down, or restart these with a higher memory limit.")
+    }
 
     private var memoryShortage: Finding? {
         let evidence = reporting.flatMap { name, report in

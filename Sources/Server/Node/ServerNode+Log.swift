@@ -24,10 +24,10 @@ extension ServerNode {
         switch decision {
         case .wait: step = "waiting for the other members to commit it"
         case .fetchSnapshot: step = "catching up by a snapshot"
-        case .accept: step = "accepting it, because the quorum needs this member"
+        case .accept: step = "accepting it while it fits, because the quorum needs this member"
         case .refuse:
             step =
-                "writes are blocked: start the other members, or raise this member's memory limit"
+                "writes are blocked: start any member that is down, or restart this one with more memory"
         }
         logger.log(
             level: decision == .refuse ? .error : .warning,

@@ -47,6 +47,8 @@ final class MemberObserver: Sendable {
         var uploads = Attempts()
         /// How many snapshots clients have fetched, and when the last one was noticed.
         var snapshots: (count: Double, time: Int64) = (0, 0)
+        /// The entry of an oversized batch that this member refuses; obsolete once it is applied or its term ends.
+        var refusedEntry: EntryID?
     }
 
     /// How far the archive may lag beyond its RPO, for example during a leader change, before the lag is reported.
@@ -80,6 +82,11 @@ final class MemberObserver: Sendable {
     var history: LoadHistory { state.withLock { $0.history } }
 
     func note(_ peers: PeerView) { state.withLock { $0.peers = peers } }
+
+    func note(_ decision: OversizedBatch.Decision, onBatchAt index: LogIndex) {
+        let entry = EntryID(term: status.term, index: index)
+        state.withLock { $0.refusedEntry = decision == .refuse ? entry : nil }
+    }
 
     /// Called every `LoadHistory.intervalSeconds`.
     func sample() {
@@ -204,6 +211,9 @@ final class MemberObserver: Sendable {
         report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))
         report.lastBackup = max(state.snapshots.time, Int64(metrics.backup?.lastSeconds.value ?? 0))
         addArchive(to: &report)
+        if let entry = state.refusedEntry {
+            report.set(.refusesBatch, if: entry.term == status.term && entry.index > status.applied)
+        }
         report.set(.backupFailing, if: state.backups.isFailing)
         report.set(.uploadFailing, if: state.uploads.isFailing)
         report.set(.backsUpAsFollower, if: configuration.backup.source == .member)

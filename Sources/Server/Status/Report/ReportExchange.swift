@@ -72,6 +72,9 @@ extension PeerNetwork {
     /// Records a replica event in the leader change log; called on the event loop.
     func handle(_ event: ReplicaEvent) {
         reports.leaderChanges.record(event, now: MonotonicClock.now.milliseconds)
+        if case .batchExceedsBudget(let index, let decision) = event {
+            reports.observer?.note(decision, onBatchAt: index)
+        }
     }
 
     /// Passes the current members and link states to the observer.

@@ -52,6 +52,14 @@ import Testing
         #expect(finding?.fix.contains(remedy) == true)
     }
 
+    @Test func aRefusedBatchIsAnOutage() {
+        let diagnosis = Diagnosis(
+            Survey(reports: reports { $0.set(.refusesBatch, if: $0.id != 1) }),
+            ignoring: [.noBackups])
+        #expect(diagnosis.findings.map(\.kind) == [.memoryLimit])
+        #expect((diagnosis.verdict, diagnosis.exitStatus) == ("unavailable, no quorum", 2))
+    }
+
     @Test func entriesInFlightAreNoLag() {
         let busy = reports {
             ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
