@@ -86,6 +86,7 @@ final class MemberObserver: Sendable {
     func note(_ decision: OversizedBatch.Decision, onBatchAt index: LogIndex) {
         let entry = EntryID(term: status.term, index: index)
         state.withLock { $0.refusedEntry = decision == .refuse ? entry : nil }
+        if decision == .wait { memory?.clients.record(.tooLarge, client: "the leader") }
     }
 
     /// Called every `LoadHistory.intervalSeconds`.
