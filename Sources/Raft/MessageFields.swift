@@ -7,16 +7,16 @@ package struct MessageFields: Hashable, Sendable {
     /// The message kinds; a number is never reused for another kind.
     package enum Kind: UInt64 {
         case preVoteRequest = 1
-        case preVoteAnswer
+        case preVoteResponse
         case voteRequest
-        case voteAnswer
+        case voteResponse
         case append
         case appendAccepted
         case appendRejected
         case heartbeat
-        case heartbeatAnswer
+        case heartbeatResponse
         case readIndexRequest
-        case readIndexAnswer
+        case readIndexResponse
         case timeoutNow
         case snapshotOffer
     }
@@ -47,9 +47,9 @@ extension MessageFields {
         term = message.term.rawValue
         switch message.body {
         case .preVoteRequest(let last): set(.preVoteRequest, last)
-        case .preVoteAnswer(let granted): set(.preVoteAnswer, flag: granted)
+        case .preVoteAnswer(let granted): set(.preVoteResponse, flag: granted)
         case .voteRequest(let last, let isTransfer): set(.voteRequest, last, flag: isTransfer)
-        case .voteAnswer(let granted): set(.voteAnswer, flag: granted)
+        case .voteAnswer(let granted): set(.voteResponse, flag: granted)
         case .append(let previous, _, let commit): set(.append, previous, commit: commit)
         case .committed(let last):
             // An empty append with a "no response needed" flag; a release that ignores the flag just responds.
@@ -60,12 +60,12 @@ extension MessageFields {
             set(.appendRejected, hint, number: previous.rawValue)
         case .heartbeat(let commit, let round):
             set(.heartbeat, commit: commit, number: round.rawValue)
-        case .heartbeatAnswer(let round): set(.heartbeatAnswer, number: round.rawValue)
+        case .heartbeatAnswer(let round): set(.heartbeatResponse, number: round.rawValue)
         case .readIndexRequest(let context, let heard):
             set(.readIndexRequest, round: heard, number: context.rawValue)
         case .readIndexAnswer(let context, let index, let round):
             set(
-                .readIndexAnswer, EntryID(term: .zero, index: index ?? .zero), flag: index != nil,
+                .readIndexResponse, EntryID(term: .zero, index: index ?? .zero), flag: index != nil,
                 round: round, number: context.rawValue)
         case .timeoutNow: set(.timeoutNow)
         case .snapshotOffer(let last): set(.snapshotOffer, last)
@@ -114,9 +114,9 @@ extension MessageFields {
     private func isCountable(_ kind: Kind) -> Bool {
         let isNumberCounted: Bool =
             switch kind {
-            case .appendRejected, .heartbeat, .heartbeatAnswer: true
-            case .preVoteRequest, .preVoteAnswer, .voteRequest, .voteAnswer, .append,
-                .appendAccepted, .readIndexRequest, .readIndexAnswer, .timeoutNow, .snapshotOffer:
+            case .appendRejected, .heartbeat, .heartbeatResponse: true
+            case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .append,
+                .appendAccepted, .readIndexRequest, .readIndexResponse, .timeoutNow, .snapshotOffer:
                 false
             }
         // `countMax` has every bit set but the top one, so checking the OR of all values checks each.
@@ -131,9 +131,9 @@ extension MessageFields {
     ) -> Message.Body? {
         switch kind {
         case .preVoteRequest: .preVoteRequest(last: entryID)
-        case .preVoteAnswer: .preVoteAnswer(granted: flag)
+        case .preVoteResponse: .preVoteAnswer(granted: flag)
         case .voteRequest: .voteRequest(last: entryID, isTransfer: flag)
-        case .voteAnswer: .voteAnswer(granted: flag)
+        case .voteResponse: .voteAnswer(granted: flag)
         case .append where flag && entryCount == 0: .committed(last: entryID)
         case .append:
             Self.entries(entryCount, entry).map {
@@ -142,10 +142,10 @@ extension MessageFields {
         case .appendAccepted: .appendAccepted(match: LogIndex(index))
         case .appendRejected: .appendRejected(previous: LogIndex(number), hint: entryID)
         case .heartbeat: .heartbeat(commit: LogIndex(commit), round: ReadRound(number))
-        case .heartbeatAnswer: .heartbeatAnswer(round: ReadRound(number))
+        case .heartbeatResponse: .heartbeatAnswer(round: ReadRound(number))
         case .readIndexRequest:
             .readIndexRequest(context: ReadContext(number), heard: ReadRound(round))
-        case .readIndexAnswer:
+        case .readIndexResponse:
             .readIndexAnswer(
                 context: ReadContext(number), index: flag ? LogIndex(index) : nil,
                 round: ReadRound(round))

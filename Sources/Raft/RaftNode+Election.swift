@@ -37,7 +37,7 @@ extension RaftNode {
         // A non-voter cannot campaign, but must still forget an unresponsive leader: the next leader may be a member
         // that it does not know yet, and it accepts unknown members only while it has no leader.
         if hasTimedOut, leader != nil { return becomeFollower(nil, term: term) }
-        tickSuspicion()
+        tickDetection()
     }
 
     /// Restarts the timer with a new random timeout, so that split votes do not repeat.
@@ -132,11 +132,11 @@ extension RaftNode {
 
     mutating func receivePreVoteRequest(_ message: Message, last: EntryID) {
         if hasLiveLeader { return respondToProbe(message.from) }
-        if suspectsLeader, suspicionPoll != nil, message.term == term.next {
+        if suspectsLeader, detectionPoll != nil, message.term == term.next {
             guard outranks(message.from, last: last) else {
                 return rejectAndResendPreVote(against: message)
             }
-            suspicionPoll = nil
+            detectionPoll = nil
         }
         if case .preCandidate(_, isAfterDisconnect: true, votes: _) = state,
             message.term == term.next
@@ -211,7 +211,7 @@ extension RaftNode {
     }
 
     mutating func receivePreVoteResponse(_ message: Message, granted: Bool) {
-        if suspectsLeader { return receiveSuspicionVote(message, granted: granted) }
+        if suspectsLeader { return receiveDetectionVote(message, granted: granted) }
         guard case .preCandidate(var ballot, let isAfterDisconnect, let votes) = state else {
             return
         }

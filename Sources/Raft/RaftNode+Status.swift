@@ -136,7 +136,7 @@ extension RaftNode {
         case .follower, .preCandidate, .candidate:
             if isSoleVoter, configuration.soleVoterCampaignsAtFirstTick { return 1 }
             let due = electionTimeout - electionElapsed
-            return max(1, min(due, ticksUntilSuspicion ?? due))
+            return max(1, min(due, ticksUntilDetection ?? due))
         }
     }
 

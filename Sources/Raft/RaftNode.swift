@@ -56,7 +56,7 @@ public struct RaftNode: Sendable {
     var detector: DetectorHost
 
     /// The pre-vote responses since this member began to suspect its leader; nil after yielding to another member.
-    var suspicionPoll: Ballot?
+    var detectionPoll: Ballot?
 
     /// The last pre-vote that this member granted while it suspected its leader.
     ///

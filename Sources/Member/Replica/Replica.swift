@@ -33,7 +33,7 @@ package protocol ReplicaOutput: AnyObject {
     /// Forwards requests to the leader in order; requests that cannot be sent are reported by `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], to member: MemberID)
     /// Responds to a request that another member forwarded.
-    func respond(_ respond: ForwardedResponse, to member: MemberID)
+    func respond(_ response: ForwardedResponse, to member: MemberID)
     /// Flushes and closes the connections to a member, so that it notices a link that works in only one direction.
     func disconnect(_ member: MemberID)
     /// Responds to a member that is about to join.

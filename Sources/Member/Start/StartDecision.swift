@@ -74,10 +74,10 @@ package enum StartDecision: Equatable, Sendable {
         guard facts.joins || facts.store == .none else { return .refuse(.store(facts.store)) }
         return switch (facts.peers, facts.joins) {
         case (.notAsked, _), (.unconfirmed, true): .askPeers
-        case (.silent, false), (.unstarted, false), (.unconfirmed, false): .bootstrap
+        case (.noData, false), (.unstarted, false), (.unconfirmed, false): .bootstrap
         case (.unstarted, true): .join
         case (.started, true): .rejoin
-        case (.silent, true), (.started, false), (.removed, _), (.migrating, _), (.otherCluster, _):
+        case (.noData, true), (.started, false), (.removed, _), (.migrating, _), (.otherCluster, _):
             .refuse(.peers(facts.peers))
         }
     }

@@ -53,7 +53,7 @@ package enum EtcdFinding: CaseIterable, Sendable {
 package enum PeerFinding: CaseIterable, Sendable {
     case notAsked
     /// No peer responds, or the peers that respond have no data either.
-    case silent
+    case noData
     /// The leader reports that this member has never started.
     case unstarted
     /// A follower reports that this member has never started, but the follower's data may be stale.

@@ -206,10 +206,10 @@ package struct OpenedStore {
         // minimum, however short the heartbeat interval is.
         let given = Int(settings.failoverTimeoutMilliseconds)
         let threshold = given > 0 ? given : ReplicaSettings.failoverMillisecondsMin
-        let suspicion = max(
+        let detectionTicks = max(
             ReplicaSettings.ticksPerHeartbeat * 5 / 2, threshold / Int(settings.tickMilliseconds))
-        if preVote, settings.fastFailover, suspicion <= configuration.electionTimeoutTicks {
-            configuration.suspicionTicks = suspicion
+        if preVote, settings.fastFailover, detectionTicks <= configuration.electionTimeoutTicks {
+            configuration.suspicionTicks = detectionTicks
         }
         configuration.failureDetector = settings.makeDetector?(configuration)
         configuration.limits.appendBytesMax = settings.appendBytesMax

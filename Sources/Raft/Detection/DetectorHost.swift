@@ -5,7 +5,7 @@
 /// A failure detector behind sanitized, cached timeouts.
 struct DetectorHost: Sendable {
     private(set) var detector: any FailureDetector
-    private let allowsSuspicion: Bool
+    private let allowsDetection: Bool
     private(set) var following: Timeouts
     private(set) var leaderless: Timeouts
     private(set) var leading: Timeouts
@@ -18,7 +18,7 @@ struct DetectorHost: Sendable {
         } else {
             detector = FixedTimeoutDetector(configuration)
         }
-        allowsSuspicion = configuration.preVote && configuration.checkQuorum
+        allowsDetection = configuration.preVote && configuration.checkQuorum
         let fixed = Timeouts(configuration)
         (following, leaderless, leading) = (fixed, fixed, fixed)
         refresh()
@@ -37,7 +37,7 @@ struct DetectorHost: Sendable {
 
     private func clampedTimeouts(_ situation: Timeouts.Situation) -> Timeouts {
         var timeouts = detector.timeouts(while: situation).clamped
-        if !allowsSuspicion { timeouts.suspicion = nil }
+        if !allowsDetection { timeouts.suspicion = nil }
         return timeouts
     }
 }

@@ -1,11 +1,11 @@
 // FastFailoverDetector.swift: Martlet's default failure detector.
-// Belongs here: its thresholds. Never here: probing the leader and polling the voters (RaftNode+Suspicion.swift).
+// Belongs here: its thresholds. Never here: probing the leader and polling the voters (RaftNode+Detection.swift).
 // Source: Documentation/operate/Failover.md, "How fast failover works".
 
 /// Suspects a leader early, and waits longer after heartbeat gaps that turned out to be harmless.
 public struct FastFailoverDetector: FailureDetector {
     private let fixed: Timeouts
-    private let suspicionTicksMin: Int
+    private let detectionTicksMin: Int
     private var gaps: HeartbeatGapHistory
 
     /// Makes a detector whose suspicion never exceeds the configuration's election timeout.
@@ -16,7 +16,7 @@ public struct FastFailoverDetector: FailureDetector {
     ///   - memoryTicks: a gap counts for one to two of these periods; the default is a minute of 25 ms ticks.
     public init(_ configuration: Configuration, suspicionTicks: Int, memoryTicks: Int = 2_400) {
         fixed = Timeouts(configuration)
-        suspicionTicksMin = suspicionTicks
+        detectionTicksMin = suspicionTicks
         gaps = HeartbeatGapHistory(periodTicks: memoryTicks)
     }
 
@@ -45,6 +45,6 @@ public struct FastFailoverDetector: FailureDetector {
     }
 
     private func threshold(adding expected: Int) -> Int {
-        min(max(suspicionTicksMin + expected, gaps.longest * 3 / 2), fixed.election)
+        min(max(detectionTicksMin + expected, gaps.longest * 3 / 2), fixed.election)
     }
 }

@@ -36,7 +36,7 @@ struct PeerView {
     }
 
     var finding: PeerFinding {
-        guard let running else { return .silent }
+        guard let running else { return .noData }
         if running.isRemoved { return .removed }
         if joins, mismatch(running) != nil { return .otherCluster }
         // A member announces its client URLs when it starts (K9).

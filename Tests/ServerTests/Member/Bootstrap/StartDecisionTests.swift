@@ -28,7 +28,7 @@ import Testing
             switch StartDecision(facts) {
             case .bootstrap:
                 #expect(facts.store == .none && isEtcdEmpty && !facts.joins, "\(facts)")
-                #expect([.silent, .unstarted, .unconfirmed].contains(facts.peers), "\(facts)")
+                #expect([.noData, .unstarted, .unconfirmed].contains(facts.peers), "\(facts)")
             case .restart:
                 #expect(facts.store == .member, "\(facts)")
                 #expect(isEtcdEmpty || [.migrated, .strayWAL].contains(facts.etcd), "\(facts)")

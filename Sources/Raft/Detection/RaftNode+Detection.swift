@@ -1,4 +1,4 @@
-// RaftNode+Suspicion.swift: replaces an unresponsive or isolated leader before the election timeout.
+// RaftNode+Detection.swift: replaces an unresponsive or isolated leader before the election timeout.
 // Belongs here: probes, suspicion polls, stepping down. Never here: the timeouts (FailureDetector.swift), votes.
 // Source: Martlet's own extension of Raft; the rationale and measurements are in Documentation/operate/Failover.md.
 // In the diagram, "the time" and "the whole timeout" mean the suspicion timeout.
@@ -31,11 +31,11 @@ extension RaftNode {
     }
 
     /// Ticks without a message before a leader or a quorum is suspected; nil if only the election timeout applies.
-    private var suspicionTimeout: Int? { timeouts.suspicion }
+    private var detectionTimeout: Int? { timeouts.suspicion }
 
     /// Whether this follower has not heard from its leader for the suspicion timeout.
     var suspectsLeader: Bool {
-        guard let timeout = suspicionTimeout, case .follower(.some) = state else {
+        guard let timeout = detectionTimeout, case .follower(.some) = state else {
             return false
         }
         return electionElapsed >= timeout
@@ -53,21 +53,21 @@ extension RaftNode {
     }
 
     /// The interval at which a follower that suspects its leader polls the other voters.
-    private static let suspicionPollTicks = 2
+    private static let detectionPollTicks = 2
 
     /// Ticks until this follower next probes its leader or polls the voters; nil if it does neither.
-    var ticksUntilSuspicion: Int? {
-        guard let timeout = suspicionTimeout, case .follower(.some) = state, mayCampaign
+    var ticksUntilDetection: Int? {
+        guard let timeout = detectionTimeout, case .follower(.some) = state, mayCampaign
         else { return nil }
         let half = timeout / 2
         if electionElapsed < half { return half - electionElapsed }
         if electionElapsed < timeout { return timeout - electionElapsed }
-        return Self.suspicionPollTicks - (electionElapsed - timeout) % Self.suspicionPollTicks
+        return Self.detectionPollTicks - (electionElapsed - timeout) % Self.detectionPollTicks
     }
 
     /// Probes the leader after half the suspicion timeout, and polls the voters with pre-votes after all of it.
-    mutating func tickSuspicion() {
-        guard let timeout = suspicionTimeout, case .follower(let leader?) = state,
+    mutating func tickDetection() {
+        guard let timeout = detectionTimeout, case .follower(let leader?) = state,
             mayCampaign
         else { return }
         if electionElapsed == timeout / 2 {
@@ -75,26 +75,26 @@ extension RaftNode {
                 .preVoteRequest(last: log.last), to: leader, term: term.next, afterSave: false)
         }
         guard electionElapsed >= timeout,
-            (electionElapsed - timeout) % Self.suspicionPollTicks == 0,
+            (electionElapsed - timeout) % Self.detectionPollTicks == 0,
             isVoteSaved
         else { return }
         var ballot = Ballot()
         ballot.record(id, granted: true)
-        suspicionPoll = ballot
+        detectionPoll = ballot
         sendToVoters(.preVoteRequest(last: log.last), term: term.next, afterSave: false)
     }
 
     /// Campaigns once a quorum suspects the leader; until then this member remains its follower.
-    mutating func receiveSuspicionVote(_ message: Message, granted: Bool) {
-        guard granted, message.term == term.next, var ballot = suspicionPoll else { return }
+    mutating func receiveDetectionVote(_ message: Message, granted: Bool) {
+        guard granted, message.term == term.next, var ballot = detectionPoll else { return }
         ballot.record(message.from, granted: true)
-        suspicionPoll = ballot
+        detectionPoll = ballot
         if quorum.result(of: ballot.vote) == .won { beginElection() }
     }
 
     /// Responds to a follower's probe with a heartbeat.
     mutating func respondToProbe(_ member: MemberID) {
-        guard suspicionTimeout != nil, case .leader(let leader) = state,
+        guard detectionTimeout != nil, case .leader(let leader) = state,
             let position = leader.position(of: member)
         else { return }
         sendHeartbeat(to: leader.peers[position], round: .zero)
@@ -116,7 +116,7 @@ extension RaftNode {
 
     /// Ticks until this leader steps down for lack of quorum contact; nil if the check does not apply.
     var ticksUntilStepDown: Int? {
-        guard let timeout = suspicionTimeout, case .leader(let leader) = state, !isSoleVoter else {
+        guard let timeout = detectionTimeout, case .leader(let leader) = state, !isSoleVoter else {
             return nil
         }
         return max(0, lastQuorumContact + timeout - leader.ticks)
