@@ -5,6 +5,8 @@
 @testable import Member
 
 /// An event that some runs are expected to reach.
+///
+/// Cases are never renamed, because reports print their names and other packages may switch over them.
 public enum Mark: Int, CaseIterable, Sendable {
     case leaderElected, leadershipMoved, requestForwarded, checkpointWritten, snapshotFetched
     case snapshotInstalled, snapshotBrokenOff, stagingNotSaved, removedMemberTold, stoppedOnBadDisk

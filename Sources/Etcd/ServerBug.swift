@@ -1,6 +1,6 @@
 // ServerBug.swift: planted bugs in the replica and the services, which test that the simulator detects them.
 // Belongs here: the bugs' names. Never here: their implementations, which are at the sites that check `isPlanted`.
-// Only simulation builds contain this code.
+// Only simulation builds contain this code. Cases are never renamed, because users type their names after `--plant`.
 
 #if SIMULATION
     package enum ServerBug: String, CaseIterable, Sendable {

@@ -25,6 +25,8 @@ public struct Message: Equatable, Sendable {
     }
 
     /// The type and contents of a message.
+    ///
+    /// Responses keep the suffix `Answer`: renaming a case would break exhaustive switches in other packages.
     public enum Body: Equatable, Sendable {
         /// Asks, without commitment, whether the recipient would vote for the sender, whose log ends with `last`.
         case preVoteRequest(last: EntryID)
