@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// One list for every target: warnings are errors, and what a file imports it names itself.
+// Settings for every Swift target: warnings are errors, and each file must import the modules that it uses.
 let strict: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
     .enableUpcomingFeature("ExistentialAny"),
@@ -10,13 +10,13 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
 ]
 
-// What the simulator runs. No socket, logger or process is among it, so a harness builds none of them.
+// The modules that the simulator runs. They exclude networking and logging, so a harness does not build those.
 let simulated: [Target.Dependency] = [
     "Raft", "Storage", "Calls", "Bolt", "Etcd", "Member", "Query", "Services", "Settings",
     "Offline", "Formatting",
 ]
 
-// What the server is made of, for the tests of its inner parts.
+// The server's modules, for tests of its internals.
 let parts = simulated + ["Machine", "Transport", "Diagnostics", "Server"]
 
 let fuzzed: [Target.Dependency] =
@@ -39,12 +39,12 @@ let package = Package(
         .library(name: "Simulation", targets: ["Simulation", "SimulationCommand"]),
     ],
     dependencies: [
-        // Event loops and TCP channels under HTTP/2, TLS and the peer connections; HTTP/1.1's grammar and
-        // WebSocket's frames.
+        // Event loops and TCP channels under HTTP/2, TLS and the peer connections; HTTP/1.1 parsing and
+        // WebSocket framing.
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
-        // Structured logs with the levels operators know.
+        // Structured logging with the usual levels.
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
-        // Queues whose front is taken off. NIO uses it too.
+        // Deque, for FIFO queues. NIO depends on this package too.
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
     ],
     targets: [
@@ -60,11 +60,11 @@ let package = Package(
         .systemLibrary(
             name: "CNGHTTP2", path: "Sources/CNGHTTP2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
-        // --config-file is YAML, as etcd's is. A package around libyaml would bring Foundation along, whose tables of
-        // languages are as large as all else in the program.
+        // --config-file is YAML, as etcd's is. A Swift wrapper of libyaml would link Foundation, whose locale data is
+        // as large as the rest of the program.
         .systemLibrary(
             name: "CYAML", path: "Sources/CYAML", providers: [.apt(["libyaml-dev"])]),
-        // gRPC messages and snapshot files that gzip has packed.
+        // gzip-compressed gRPC messages and snapshot files.
         .systemLibrary(
             name: "CZlib", path: "Sources/CZlib", pkgConfig: "zlib",
             providers: [.apt(["zlib1g-dev"])]),
@@ -97,11 +97,11 @@ let package = Package(
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
             path: "Sources/Storage", swiftSettings: strict),
-        // Clocks and threads: who does not import it can't see them.
+        // Clocks and threads, kept apart so that deterministic modules cannot use them.
         .target(
             name: "Machine", dependencies: ["Storage"], path: "Sources/Machine",
             swiftSettings: strict),
-        // What a client's call and a member's hello are: below Transport, which carries them, and all that answers.
+        // The types of client calls and peer handshakes, shared by Transport and the request handlers.
         .target(name: "Calls", path: "Sources/Calls", swiftSettings: strict),
         .target(
             name: "Transport",
@@ -179,7 +179,7 @@ let package = Package(
         .executableTarget(
             name: "martlet", dependencies: ["Commands", "Server"], path: "Sources/Server/Main",
             swiftSettings: strict,
-            // A library that is too old has to end the start, not the first call of what it lacks.
+            // Bind symbols at load time, so that an outdated library fails at startup, not at a later call.
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]),
         // Responses as clients read them, for the simulator, the testbed and tests.
         .target(
@@ -187,7 +187,7 @@ let package = Package(
             swiftSettings: strict),
         // The timeline and the syntax of scenarios, for the simulator and the testbed.
         .target(name: "SimulationShared", path: "Simulation/Shared", swiftSettings: strict),
-        // It is built with testing enabled, because it uses the server's inner parts: see the Makefile.
+        // The simulator is built with testing enabled, because it uses the server's internals: see the Makefile.
         .target(
             name: "Simulation",
             dependencies: simulated + ["EtcdResponses", "SimulationShared", "Lab"],
@@ -206,7 +206,7 @@ let package = Package(
         .executableTarget(
             name: "martlet-sim", dependencies: ["SimulationCommand", "Simulation", "Lab"],
             path: "Simulation/Main", swiftSettings: strict),
-        // What Documentation/internals/Simulation.md begins with; `make harness` runs it.
+        // The first example in Documentation/internals/Simulation.md; `make harness` runs it.
         .executableTarget(
             name: "lock-example", dependencies: ["Simulation", "SimulationCommand"],
             path: "Simulation/Example", exclude: ["lock.txt"], swiftSettings: strict),
@@ -254,7 +254,7 @@ let package = Package(
             name: "SimulationTests",
             dependencies: simulated + ["Simulation", "SimulationShared"],
             swiftSettings: strict),
-        // What the fuzzers do, without libFuzzer. Its folder `Linked` has links to files of ServerTests.
+        // Runs the fuzz targets without libFuzzer. The folder `Linked` has links to files of ServerTests.
         .testTarget(
             name: "FuzzTests", dependencies: fuzzed, path: "Fuzz",
             exclude: ["Corpus", "run.sh", "Driver.swift", "main.swift"], swiftSettings: strict),

@@ -1,5 +1,5 @@
 // filesystem.c: the system calls behind filesystem.h.
-// Belongs here: the calls alone.
+// Belongs here: only the system calls.
 #define _GNU_SOURCE
 #include "filesystem.h"
 

@@ -1,5 +1,5 @@
 // process.c: the system calls behind process.h.
-// Belongs here: what must be C. Source: vfork(2), execveat(2), close_range(2), prctl(2), getauxval(3).
+// Belongs here: code that must be in C. Source: vfork(2), execveat(2), close_range(2), prctl(2), getauxval(3).
 #include "process.h"
 
 #include <errno.h>
@@ -24,7 +24,7 @@ const char *process_explicit_loader(void) {
 }
 
 int process_open_executable(const char *path) {
-  // O_PATH, which has this name only with _GNU_SOURCE.
+  // O_PATH, which is defined under that name only with _GNU_SOURCE.
   int opened = open(path, __O_PATH | O_CLOEXEC);
   if (opened < 0 || opened > STDERR_FILENO) return opened;
   int moved = fcntl(opened, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);

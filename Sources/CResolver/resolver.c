@@ -1,5 +1,5 @@
 // resolver.c: the calls behind resolver.h, which need macros, unions and bit fields.
-// Belongs here: what must be C. Source: resolver(3), arpa/nameser.h; RFC 1035 section 4, RFC 2782.
+// Belongs here: code that must be in C. Source: resolver(3), arpa/nameser.h; RFC 1035 section 4, RFC 2782.
 #include "resolver.h"
 
 #include <arpa/nameser.h>
@@ -10,13 +10,13 @@
 _Static_assert(MARTLET_DNS_NAME_BYTES == NS_MAXDNAME, "the size of the name buffer");
 
 int martlet_srv_query(const char *name, uint8_t *answer, int size) {
-    // A state of its own: the one that the thread shares with getaddrinfo stays as it is.
+    // Use a private resolver state, so that the thread's state, which getaddrinfo uses, is unchanged.
     struct __res_state state = {0};
     if (res_ninit(&state) != 0) { return -1; }
     const int count = res_nsearch(&state, name, ns_c_in, ns_t_srv, answer, size);
     const int error = state.res_h_errno;
     res_nclose(&state);
-    // The length of an answer that did not fit is the whole one's.
+    // If the response was truncated to fit the buffer, res_nsearch returns its full length.
     if (count > 0) { return count < size ? count : size; }
     return error == HOST_NOT_FOUND || error == NO_DATA ? 0 : -1;
 }

@@ -1,5 +1,5 @@
 // timer.c: the system calls behind timer.h.
-// Belongs here: the calls alone.
+// Belongs here: only the system calls.
 #include "timer.h"
 
 #include <sys/timerfd.h>

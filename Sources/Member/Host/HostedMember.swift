@@ -71,7 +71,7 @@ package final class HostedMember: @unchecked Sendable {
         notifications.removeAll(keepingCapacity: true)
         let end = host.now
         if replica.endTurn(now: end) { return host.wake(.afterReading) }
-        // While the replica has no room for more work, new requests need no turn; they accumulate in the inbox.
+        // While the replica cannot accept more work, new requests need no turn; they accumulate in the inbox.
         let needsAnotherTurn = inbox.endTurn(
             coalescing: replica.coalescing, awaitsSaves: replica.awaitsSaves)
         guard needsAnotherTurn else { return host.wake(.at(replica.nextWake)) }

@@ -184,7 +184,7 @@ package struct MemoryBudget: Equatable, Sendable {
         min(max(clientBytes / loops / (10 << 20), 2), LoopStore.longReadsMax)
     }
 
-    /// The maximum pending keepalives per event loop, at 1 KiB each; the replica's queue has room for eight such loops.
+    /// The maximum pending keepalives per event loop, at 1 KiB each; the replica's queue holds those of eight loops.
     package func keepAlivesMax(loops: Int) -> Int {
         min(4000, max(2000, 16_000 / loops), clientBytes / 10 / loops / 1024)
     }
