@@ -12,9 +12,36 @@ enum Vocabulary {
         "handover handovers": "leadership transfer", "mend mends mended mending": "repair",
         "organise organises organised": "automatic membership", "seat seats": "admission",
         "standstill": "stall", "takeover takeovers": "migration", "whoever": "the subject's name",
+        "book": "table, registry", "room": "free space, capacity",
     ].reduce(into: [:]) { terms, entry in
         for word in entry.key.split(separator: " ") { terms[String(word)] = entry.value }
     }
+
+    /// The private words of names: `terms`, and words that are ordinary in a comment, as in "roll back".
+    private static let nameTerms = terms.merging([
+        "founds": "bootstraps", "front": "request router", "life": "heartbeat, keepalive",
+        "roll": "table, registry", "suspicion": "failure detection",
+    ]) { first, _ in first }
+
+    /// The names that may have a private word.
+    private static let keptNames: Set<Substring> = [
+        // The public API of Raft.
+        "preVoteAnswer", "voteAnswer", "heartbeatAnswer", "readIndexAnswer", "suspicion",
+        "suspicionTicks",
+        // The public API of Simulation.
+        "Dice", "answered", "answers", "answerInParts", "damageFound", "diskLossMended",
+        "foundedAnew",
+        "founderRefused", "pagesMended", "refusedOnDamage", "scrubFoundDamage",
+        // Planted bugs, which users name on the command line.
+        "answerDropped", "answeredBeforeCommit", "answeredWithFormer", "foundsAlone",
+        "foundsUnasked",
+        "leaseAnsweredLate", "orphanAnswered", "takeoverCountsLearners", "takeoverIgnoresLog",
+        "takeoverIgnoresPast", "takeoverMakesAnew",
+        // Names in traces, scenarios and the testbed's reports.
+        "answer", "roll", "isSuspicion",
+        // Ordinary terms.
+        "rollBack", "rollOver",
+    ]
 
     private static let declaringKeywords: Set<Substring> = [
         "let", "var", "func", "class", "struct", "enum", "protocol",
@@ -25,17 +52,22 @@ enum Vocabulary {
             && file.name != "DeprecatedNames.swift"
     }
 
-    /// No declared name has a private word.
-    ///
-    /// Enum cases are exempt, because many are names on disk, in scenarios or in the public API.
+    /// No name has a private word, including enum cases and parameter labels, unless it is one of `keptNames`.
     static func names(_ file: SourceFile) -> [String] {
         guard applies(to: file) else { return [] }
-        return file.code.enumerated().flatMap { index, line in
-            let tokens = line.split { !($0.isLetter || $0.isNumber) }
-            let declared = zip(tokens, tokens.dropFirst()).filter {
-                declaringKeywords.contains($0.0)
+        let lines = file.code.map { line in line.split { !($0.isLetter || $0.isNumber) } }
+        let suspects = Set(lines.joined()).filter { name in
+            words(in: name).contains { nameTerms[$0] != nil }
+        }
+        return lines.enumerated().flatMap { index, tokens -> [String] in
+            let rejected = zip([""] + tokens, tokens).filter { previous, name in
+                guard suspects.contains(name) else { return false }
+                // A kept case such as `answer` does not permit a variable of the same name.
+                return !keptNames.contains(name)
+                    || (declaringKeywords.contains(previous) && terms[String(name)] != nil)
             }
-            return complaints(declared.flatMap { words(in: $0.1) }, at: file.place(index))
+            let found = rejected.flatMap { words(in: $0.1) }
+            return complaints(found, terms: nameTerms, at: file.place(index))
         }
     }
 
@@ -47,7 +79,7 @@ enum Vocabulary {
             let prose = line.split(omittingEmptySubsequences: false) { "`\"".contains($0) }
                 .enumerated().filter { $0.offset % 2 == 0 }.map(\.element)
             let words = prose.flatMap { $0.split { !$0.isLetter } }.map { $0.lowercased() }
-            return complaints(words, at: file.place(index))
+            return complaints(words, terms: terms, at: file.place(index))
         }
     }
 
@@ -67,7 +99,9 @@ enum Vocabulary {
         }
     }
 
-    private static func complaints(_ words: [String], at place: String) -> [String] {
+    private static func complaints(_ words: [String], terms: [String: String], at place: String)
+        -> [String]
+    {
         words.compactMap { word in terms[word].map { "\(place): \"\(word)\"; write \($0)" } }
     }
 

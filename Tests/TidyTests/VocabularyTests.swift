@@ -21,7 +21,9 @@ import Testing
             ("let replicaDesk = 1", 1), ("func isDamaged() {}", 1), ("// It is read anew.", 1),
             ("// See +Handovers.", 2), ("// See B+Batch.", 1),
             ("// See +Batch and A+Batch.swift.", 0),
-            ("case takeover // `takeover` in C++", 0), ("let amend = \"anew\"", 0),
+            ("case takeover // `takeover` in C++", 1), ("case a, diskRoom", 1),
+            ("func f(front a: Int, desk: Int)", 2), ("func showLife() {} // Roll back.", 1),
+            ("case voteAnswer, answer", 0), ("let answer = 1", 1), ("let amend = \"anew\"", 0),
         ])
     func planted(text: String, count: Int) {
         let file = SourceFile(path: "Sources/A.swift", text: text)
