@@ -37,12 +37,12 @@ struct CoreMember {
         func ticks(_ span: Span) -> Int { (span.microseconds + tick / 2) / tick }
         var result = Configuration(id: MemberID(UInt64(index) + 1), seed: seed)
         result.heartbeatTicks = max(1, ticks(settings.heartbeatSpan))
-        // Raft requires 2 * heartbeat < suspicion <= election timeout, which rounding to ticks could violate.
-        result.suspicionTicks = settings.detection.map {
+        // Raft requires 2 * heartbeat < detection <= election timeout, which rounding to ticks could violate.
+        result.detectionTicks = settings.detection.map {
             max(2 * result.heartbeatTicks + 1, ticks($0))
         }
         result.electionTimeoutTicks = max(
-            result.suspicionTicks ?? result.heartbeatTicks + 1, ticks(settings.timeout))
+            result.detectionTicks ?? result.heartbeatTicks + 1, ticks(settings.timeout))
         result.electionJitterTicks = max(1, ticks(settings.jitter))
         result.preVote = settings.preVote
         result.checkQuorum = settings.checkQuorum

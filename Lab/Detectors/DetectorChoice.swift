@@ -126,7 +126,7 @@ package struct DetectorChoice: Sendable, Equatable {
     private static let martlet: DetectorFactory = { setup in
         FastFailoverDetector(
             setup.configuration,
-            suspicionTicks: Int((setup.parameter ?? 250 / setup.tickMilliseconds).rounded()),
+            detectionTicks: Int((setup.parameter ?? 250 / setup.tickMilliseconds).rounded()),
             memoryTicks: Int(60_000 / setup.tickMilliseconds))
     }
 }

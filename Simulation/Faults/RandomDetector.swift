@@ -31,7 +31,7 @@ struct RandomDetector: FailureDetector {
         // Timeouts must sometimes stay unchanged, or no leader would ever commit anything.
         guard random.next(below: 4) == 0 else { return }
         drawn = Timeouts(
-            suspicion: random.next(below: 2) == 0 ? nil : draw(around: defaults.election / 2),
+            detection: random.next(below: 2) == 0 ? nil : draw(around: defaults.election / 2),
             election: draw(around: defaults.election), jitter: draw(around: defaults.jitter),
             heartbeat: draw(around: defaults.heartbeat))
     }

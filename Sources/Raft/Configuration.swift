@@ -10,7 +10,7 @@ public struct Configuration: Sendable {
     /// Seeds all random choices of the node; must differ between members, and ideally between restarts.
     public var seed: UInt64
 
-    /// The ticks without a leader before a member campaigns, not counting jitter; `suspicionTicks` can shorten this.
+    /// The ticks without a leader before a member campaigns, not counting jitter; `detectionTicks` can shorten this.
     public var electionTimeoutTicks = 10
 
     /// The number of possible randomized timeouts, counting up from `electionTimeoutTicks`.
@@ -29,7 +29,7 @@ public struct Configuration: Sendable {
     ///
     /// A quorum that suspects its leader replaces it, and a leader that suspects its quorum steps down. Nil leaves both
     /// to the election timeout. Requires `preVote` and `checkQuorum`.
-    public var suspicionTicks: Int?
+    public var detectionTicks: Int?
 
     /// A custom detector that overrides the timeouts above; nil for the built-in detector that they select.
     ///
@@ -58,12 +58,12 @@ public struct Configuration: Sendable {
         precondition(
             electionTimeoutTicks > heartbeatTicks,
             "timeout \(electionTimeoutTicks) ticks, heartbeat \(heartbeatTicks)")
-        if let suspicionTicks {
+        if let detectionTicks {
             precondition(
-                suspicionTicks > 2 * heartbeatTicks && suspicionTicks <= electionTimeoutTicks,
-                "suspicion after \(suspicionTicks) ticks, heartbeat \(heartbeatTicks), timeout \(electionTimeoutTicks)"
+                detectionTicks > 2 * heartbeatTicks && detectionTicks <= electionTimeoutTicks,
+                "detection after \(detectionTicks) ticks, heartbeat \(heartbeatTicks), timeout \(electionTimeoutTicks)"
             )
-            precondition(preVote && checkQuorum, "suspicion without pre-vote or check-quorum")
+            precondition(preVote && checkQuorum, "detection without pre-vote or check-quorum")
         }
         precondition(electionJitterTicks > 0, "\(electionJitterTicks) timeouts to draw from")
         precondition(limits.inflightAppendsMax > 0, "\(limits.inflightAppendsMax) in flight")

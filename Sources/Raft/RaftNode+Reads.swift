@@ -126,7 +126,7 @@ extension RaftNode {
     /// last response. Otherwise one more late response would make the leader step down.
     private func isRotationEnough(of leader: LeaderState) -> Bool {
         let timeouts = timeouts
-        guard timeouts.suspicion != nil else { return true }
+        guard timeouts.detection != nil else { return true }
         let longest = timeouts.heartbeat * timeouts.heartbeatsPerResponse
         let isAnyLate = leader.peers.contains { leader.ticks - $0.lastContact > longest }
         guard !isAnyLate else { return false }

@@ -52,7 +52,7 @@ public struct RaftNode: Sendable {
     var jitterDraw = 0
     var generator: SeededGenerator
 
-    /// The failure detector, which determines the heartbeat interval and the election and suspicion timeouts.
+    /// The failure detector, which determines the heartbeat interval and the election and detection timeouts.
     var detector: DetectorHost
 
     /// The pre-vote responses since this member began to suspect its leader; nil after yielding to another member.

@@ -64,7 +64,7 @@ import Testing
         arguments: [(Int.min, 1), (0, 1), (Int.max, Timeouts.ticksMax / 2)])
     func clamped(ticks: Int, due: Int) {
         let node = follower(
-            Timeouts(suspicion: ticks, election: ticks, jitter: ticks, heartbeat: ticks))
+            Timeouts(detection: ticks, election: ticks, jitter: ticks, heartbeat: ticks))
         #expect(node.ticksUntilDue == due)
     }
 }

@@ -224,30 +224,30 @@ struct QuietReadTests {
         }
     }
 
-    private func idleLeader(size: UInt64, suspicion: Int?) -> TestNode {
+    private func idleLeader(size: UInt64, detection: Int?) -> TestNode {
         TestNode.committedLeader(size: size) { configuration in
             configuration.electionTimeoutTicks = 10
-            configuration.suspicionTicks = suspicion
+            configuration.detectionTicks = detection
         }
     }
 
     @Test("heartbeats: of an idle leader's members as many answer each as are a quorum with it")
     func answersInTurn() {
-        var three = idleLeader(size: 3, suspicion: 3)
+        var three = idleLeader(size: 3, detection: 3)
         #expect(asked(&three, heartbeats: 5) == [[2, 3], [2], [3], [2], [3]])
-        var five = idleLeader(size: 5, suspicion: 3)
+        var five = idleLeader(size: 5, detection: 3)
         #expect(asked(&five, heartbeats: 3) == [[2, 3, 4, 5], [2, 4], [3, 5]])
         // One of two, and one or two of three, are too few at times.
-        var two = idleLeader(size: 2, suspicion: 3)
+        var two = idleLeader(size: 2, detection: 3)
         #expect(asked(&two, heartbeats: 4) == [[2], [2], [2], [2]])
-        var four = idleLeader(size: 4, suspicion: 3)
+        var four = idleLeader(size: 4, detection: 3)
         #expect(asked(&four, heartbeats: 3) == [[2, 3, 4], [2, 4], [2, 3, 4]])
     }
 
     // Without this, a leader whose other member is late once resigns, though it hears that one.
     @Test("heartbeats: once a member has missed its turn all are asked, until it answers")
     func missedTurn() {
-        var test = idleLeader(size: 3, suspicion: 3)
+        var test = idleLeader(size: 3, detection: 3)
         #expect(asked(&test, heartbeats: 3) == [[2, 3], [2], [3]])
         let rounds = asked(&test, heartbeats: 6, silent: MemberID(2))
         #expect(rounds == [[2], [2, 3], [2, 3], [2, 3], [2, 3], [2, 3]])
@@ -259,7 +259,7 @@ struct QuietReadTests {
 
     @Test("heartbeats: an idle leader wants each third answered, one with work each")
     func idleHeartbeats() {
-        var test = idleLeader(size: 3, suspicion: nil)
+        var test = idleLeader(size: 3, detection: nil)
         let rounds = asked(&test, heartbeats: 7)
         #expect(rounds == [[2, 3], [3], [2], [], [3], [2], []])
         test.step(.propose([[1]]))

@@ -56,7 +56,7 @@ struct Odds {
             configuration.electionJitterTicks = jitter
             configuration.electionTimeoutTicks = timeout
             if preVote, checkQuorum, configuration.id.rawValue <= suspicious {
-                configuration.suspicionTicks = 3
+                configuration.detectionTicks = 3
             }
             configuration.limits.retainedBytesMax = retained
             configuration.limits.inflightAppendsMax = window

@@ -16,7 +16,7 @@ struct SkippedTicksTests {
             configuration.electionTimeoutTicks = 22
             configuration.preVote = start != .candidate
             configuration.checkQuorum = start != .leaderInTransfer
-            if start == .suspicious || start == .resigning { configuration.suspicionTicks = 10 }
+            if start == .suspicious || start == .resigning { configuration.detectionTicks = 10 }
         }
         switch start {
         case .follower: return TestNode(configure: configure).node

@@ -9,7 +9,7 @@ struct SuspicionTests {
     private func follower() -> TestNode {
         var test = TestNode(term: 1) { configuration in
             configuration.electionTimeoutTicks = 20
-            configuration.suspicionTicks = 4
+            configuration.detectionTicks = 4
         }
         hearLeader(&test)
         return test
@@ -113,7 +113,7 @@ struct SuspicionTests {
     func silentMembers() {
         var test = TestNode.committedLeader(size: 5) { configuration in
             configuration.electionTimeoutTicks = 40
-            configuration.suspicionTicks = 10
+            configuration.detectionTicks = 10
         }
         for _ in 0..<30 where test.node.role == .leader {
             test.step(.tick)

@@ -164,7 +164,7 @@ struct Trace {
                 case ("learners", _), ("spares", _): break
                 case ("prevote", "off"): configuration.preVote = false
                 case ("checkquorum", "off"): configuration.checkQuorum = false
-                case ("suspicion", let ticks): configuration.suspicionTicks = Int(ticks)
+                case ("suspicion", let ticks): configuration.detectionTicks = Int(ticks)
                 case ("append", let bytes):
                     configuration.limits.appendBytesMax = Int(bytes) ?? 0
                 case ("uncommitted", let bytes):

@@ -26,8 +26,7 @@ enum Vocabulary {
     /// The names that may have a private word.
     private static let keptNames: Set<Substring> = [
         // The public API of Raft.
-        "preVoteAnswer", "voteAnswer", "heartbeatAnswer", "readIndexAnswer", "suspicion",
-        "suspicionTicks",
+        "preVoteAnswer", "voteAnswer", "heartbeatAnswer", "readIndexAnswer",
         // The public API of Simulation.
         "Dice", "answered", "answers", "answerInParts", "damageFound", "diskLossMended",
         "foundedAnew",

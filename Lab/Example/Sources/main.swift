@@ -27,7 +27,7 @@ struct AverageGapDetector: FailureDetector {
 
     func timeouts(while situation: Timeouts.Situation) -> Timeouts {
         var timeouts = fixed
-        timeouts.suspicion = Int(min(max(factor * averageGap, 1), Double(fixed.election)))
+        timeouts.detection = Int(min(max(factor * averageGap, 1), Double(fixed.election)))
         return timeouts
     }
 }

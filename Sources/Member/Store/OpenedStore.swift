@@ -209,7 +209,7 @@ package struct OpenedStore {
         let detectionTicks = max(
             ReplicaSettings.ticksPerHeartbeat * 5 / 2, threshold / Int(settings.tickMilliseconds))
         if preVote, settings.fastFailover, detectionTicks <= configuration.electionTimeoutTicks {
-            configuration.suspicionTicks = detectionTicks
+            configuration.detectionTicks = detectionTicks
         }
         configuration.failureDetector = settings.makeDetector?(configuration)
         configuration.limits.appendBytesMax = settings.appendBytesMax

@@ -13,8 +13,8 @@ struct DetectorHost: Sendable {
     init(_ configuration: Configuration) {
         if let custom = configuration.failureDetector {
             detector = custom
-        } else if let ticks = configuration.suspicionTicks {
-            detector = FastFailoverDetector(configuration, suspicionTicks: ticks)
+        } else if let ticks = configuration.detectionTicks {
+            detector = FastFailoverDetector(configuration, detectionTicks: ticks)
         } else {
             detector = FixedTimeoutDetector(configuration)
         }
@@ -37,7 +37,7 @@ struct DetectorHost: Sendable {
 
     private func clampedTimeouts(_ situation: Timeouts.Situation) -> Timeouts {
         var timeouts = detector.timeouts(while: situation).clamped
-        if !allowsDetection { timeouts.suspicion = nil }
+        if !allowsDetection { timeouts.detection = nil }
         return timeouts
     }
 }

@@ -52,9 +52,9 @@ public struct Timeouts: Equatable, Sendable {
     ///
     /// A follower probes its leader after half this time, and campaigns once a quorum shares its suspicion. A leader
     /// steps down. The value is ignored without `preVote` and `checkQuorum`.
-    public var suspicion: Int?
+    public var detection: Int?
 
-    /// The time without a message from the leader before a member campaigns or votes; `suspicion` can shorten it.
+    /// The time without a message from the leader before a member campaigns or votes; `detection` can shorten it.
     ///
     /// With `checkQuorum`, a leader steps down if it hears from no quorum in a period of this length.
     public var election: Int
@@ -66,14 +66,14 @@ public struct Timeouts: Equatable, Sendable {
     public var heartbeat: Int
 
     /// Creates timeouts from values in ticks.
-    public init(suspicion: Int? = nil, election: Int, jitter: Int, heartbeat: Int) {
-        self.suspicion = suspicion
+    public init(detection: Int? = nil, election: Int, jitter: Int, heartbeat: Int) {
+        self.detection = detection
         self.election = election
         self.jitter = jitter
         self.heartbeat = heartbeat
     }
 
-    /// The fixed timeouts of a configuration, without suspicion.
+    /// The fixed timeouts of a configuration, without a detection timeout.
     public init(_ configuration: Configuration) {
         self.init(
             election: configuration.electionTimeoutTicks,
@@ -85,12 +85,12 @@ public struct Timeouts: Equatable, Sendable {
             min(max(ticks, minimum), Self.ticksMax)
         }
         return Timeouts(
-            suspicion: suspicion.map { bounded($0) }, election: bounded(election),
+            detection: detection.map { bounded($0) }, election: bounded(election),
             jitter: bounded(jitter, from: 0), heartbeat: bounded(heartbeat))
     }
 
     /// The number of heartbeats per response that a leader requests from each follower, when nothing is pending.
     ///
-    /// A follower then responds three times per election timeout, or to every second heartbeat if `suspicion` is set.
-    var heartbeatsPerResponse: Int { suspicion == nil ? max(1, election / (3 * heartbeat)) : 2 }
+    /// A follower then responds three times per election timeout, or to every second heartbeat if `detection` is set.
+    var heartbeatsPerResponse: Int { detection == nil ? max(1, election / (3 * heartbeat)) : 2 }
 }

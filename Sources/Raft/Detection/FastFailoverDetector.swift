@@ -8,15 +8,15 @@ public struct FastFailoverDetector: FailureDetector {
     private let detectionTicksMin: Int
     private var gaps: HeartbeatGapHistory
 
-    /// Makes a detector whose suspicion never exceeds the configuration's election timeout.
+    /// Makes a detector whose detection timeout never exceeds the configuration's election timeout.
     ///
     /// - Parameters:
     ///   - configuration: gives the election timeout, its jitter and the heartbeat interval.
-    ///   - suspicionTicks: the minimum time before a suspicion.
+    ///   - detectionTicks: the minimum detection timeout.
     ///   - memoryTicks: a gap counts for one to two of these periods; the default is a minute of 25 ms ticks.
-    public init(_ configuration: Configuration, suspicionTicks: Int, memoryTicks: Int = 2_400) {
+    public init(_ configuration: Configuration, detectionTicks: Int, memoryTicks: Int = 2_400) {
         fixed = Timeouts(configuration)
-        detectionTicksMin = suspicionTicks
+        detectionTicksMin = detectionTicks
         gaps = HeartbeatGapHistory(periodTicks: memoryTicks)
     }
 
@@ -32,11 +32,11 @@ public struct FastFailoverDetector: FailureDetector {
         }
     }
 
-    /// The configured timeouts plus a suspicion timeout; the election timeout is shorter while there is no leader.
+    /// The configured timeouts plus a detection timeout; the election timeout is shorter while there is no leader.
     public func timeouts(while situation: Timeouts.Situation) -> Timeouts {
         var timeouts = fixed
         // Add half a heartbeat interval for an idle leader: on average it fails that long after its last message.
-        timeouts.suspicion = threshold(adding: min(gaps.usual, fixed.heartbeat) / 2)
+        timeouts.detection = threshold(adding: min(gaps.usual, fixed.heartbeat) / 2)
         if situation == .leaderless {
             timeouts.election = threshold(adding: 0)
             timeouts.jitter = timeouts.election

@@ -1,7 +1,7 @@
 // RaftNode+Detection.swift: replaces an unresponsive or isolated leader before the election timeout.
 // Belongs here: probes, suspicion polls, stepping down. Never here: the timeouts (FailureDetector.swift), votes.
 // Source: Martlet's own extension of Raft; the rationale and measurements are in Documentation/operate/Failover.md.
-// In the diagram, "the time" and "the whole timeout" mean the suspicion timeout.
+// In the diagram, "the time" and "the whole timeout" mean the detection timeout.
 //
 //   follower: hears ──half the time──▶ asks its leader ──all of it──▶ suspects, and asks all voters
 //                ▲                         │                              │
@@ -31,9 +31,9 @@ extension RaftNode {
     }
 
     /// Ticks without a message before a leader or a quorum is suspected; nil if only the election timeout applies.
-    private var detectionTimeout: Int? { timeouts.suspicion }
+    private var detectionTimeout: Int? { timeouts.detection }
 
-    /// Whether this follower has not heard from its leader for the suspicion timeout.
+    /// Whether this follower has not heard from its leader for the detection timeout.
     var suspectsLeader: Bool {
         guard let timeout = detectionTimeout, case .follower(.some) = state else {
             return false
@@ -65,7 +65,7 @@ extension RaftNode {
         return Self.detectionPollTicks - (electionElapsed - timeout) % Self.detectionPollTicks
     }
 
-    /// Probes the leader after half the suspicion timeout, and polls the voters with pre-votes after all of it.
+    /// Probes the leader after half the detection timeout, and polls the voters with pre-votes after all of it.
     mutating func tickDetection() {
         guard let timeout = detectionTimeout, case .follower(let leader?) = state,
             mayCampaign
