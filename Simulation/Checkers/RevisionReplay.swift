@@ -130,7 +130,7 @@ struct RevisionReplay {
             return Contradiction(
                 revision: revision,
                 violation: Violation(
-                    .answer,
+                    .response,
                     "\(Describe.bytes(keys.keys[key])) at \(revision) differs from what watches received"
                 ),
                 keys: Footprint([key..<key + 1]))
@@ -152,7 +152,7 @@ struct RevisionReplay {
                 return Contradiction(
                     revision: revision,
                     violation: Violation(
-                        .answer, operations: [operation.number],
+                        .response, operations: [operation.number],
                         "\(Describe.operation(operation)) completed at revision \(revision),"
                             + " where keys \(Describe.list(left)) are still attached to it"),
                     keys: leasedKeys)
@@ -169,7 +169,7 @@ struct RevisionReplay {
         return Contradiction(
             revision: revision,
             violation: Violation(
-                .answer, operations: [operation.number],
+                .response, operations: [operation.number],
                 "\(Describe.operation(operation)) completed at revision \(revision) with"
                     + " \(Describe.difference(actual, expected))"),
             keys: cause(operation.request, expected, actual))

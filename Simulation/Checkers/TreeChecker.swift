@@ -51,7 +51,7 @@ package struct TreeChecker {
         var reads = history.calls.compactMap {
             call -> (index: Int64, call: TreeHistory.Call)? in
             switch call.outcome {
-            case .answered(let index, _) where !call.changes: (index, call)
+            case .responded(let index, _) where !call.changes: (index, call)
             case .refused(let index, _): (index, call)
             default: nil
             }
@@ -120,7 +120,7 @@ package struct TreeChecker {
         guard stored.insert(value).inserted else {
             return report("change \(event.index) of \(node.key) was applied twice")
         }
-        if case .answered(let index, _) = call.outcome, index != event.index {
+        if case .responded(let index, _) = call.outcome, index != event.index {
             report("\(Self.text(call)) returned index \(index), but was applied at \(event.index)")
         }
         if case .swap(_, let expected) = call.request, existing?.value != expected {
@@ -183,7 +183,7 @@ package struct TreeChecker {
             guard case .swap(_, let expected) = call.request else { return false }
             return key.map { $0.value != expected } ?? false
         case .refused, .unknown, .undelivered: return false
-        case .answered(_, let body):
+        case .responded(_, let body):
             guard let node = try TreeEventText(body).node else { return false }
             guard node.isDirectory else { return key.map { node.shows($0) } ?? false }
             let children = model.keys(in: call.path)
@@ -200,7 +200,7 @@ package struct TreeChecker {
         let known = history.calls.compactMap { call -> (position: Int64, call: TreeHistory.Call)? in
             if case .read(isLocal: true) = call.request { return nil }
             switch call.outcome {
-            case .answered(let index, _): return (2 * index + (call.changes ? 0 : 1), call)
+            case .responded(let index, _): return (2 * index + (call.changes ? 0 : 1), call)
             case .refused(let index, _): return (2 * index + 1, call)
             case .unknown, .undelivered: return nil
             }
@@ -219,7 +219,7 @@ package struct TreeChecker {
         }
         // The response to a write must equal the recorded event at its index.
         for call in history.calls where call.changes {
-            guard case .answered(let index, let body) = call.outcome else { continue }
+            guard case .responded(let index, let body) = call.outcome else { continue }
             let first = history.events.first?.index ?? 0
             let position = Int(index - first)
             guard history.events.indices.contains(position), history.events[position].body == body
@@ -261,7 +261,7 @@ extension TreeHistory.Call {
         guard request == .delete || request == .clear, path == self.path, invoked <= event.seen
         else { return false }
         switch outcome {
-        case .answered(let index, _): return index == event.index
+        case .responded(let index, _): return index == event.index
         case .unknown: return true
         case .refused, .undelivered: return false
         }
@@ -271,7 +271,7 @@ extension TreeHistory.Call {
     fileprivate func mayHaveStored(_ value: String, at path: String, as action: String) -> Bool {
         switch outcome {
         case .refused, .undelivered: return false
-        case .answered, .unknown: break
+        case .responded, .unknown: break
         }
         switch request {
         case .set: return action == "set" && path == self.path

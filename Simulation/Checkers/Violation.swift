@@ -13,7 +13,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         /// A linearizable response older than a revision that was known when the call began (G7).
         case stale
         /// A response that differs from the model's when revisions are replayed in order.
-        case answer
+        case response = "answer"
         /// A revision that no call and no lease explains.
         case unexplained
         /// The search for an order was abandoned, so the result is inconclusive.

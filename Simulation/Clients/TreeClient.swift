@@ -94,7 +94,7 @@ final class TreeClient: SimulatedClient {
             isOver = true
             world.clients.tree.calls[callIndex].outcome = outcome
             world.clients.tree.calls[callIndex].ended = world.now.microseconds
-            if case .answered(let index, let body) = outcome {
+            if case .responded(let index, let body) = outcome {
                 self.index = index
                 world.trace.mix(body)
             }
@@ -116,7 +116,7 @@ final class TreeClient: SimulatedClient {
         if let error = response.error {
             return .refused(index: error.index, code: error.code.rawValue)
         }
-        return .answered(index: response.index, body: response.body.array)
+        return .responded(index: response.index, body: response.body.array)
     }
 
     private static func send(

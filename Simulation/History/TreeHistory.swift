@@ -33,7 +33,7 @@ package struct TreeHistory: Sendable {
     /// The outcome as the client saw it.
     package enum Outcome: Hashable, Sendable {
         /// `index` is the tree's index; `body` is the event or the read result.
-        case answered(index: Int64, body: [UInt8])
+        case responded(index: Int64, body: [UInt8])
         /// An API v2 error, with the tree's index.
         case refused(index: Int64, code: UInt64)
         case unknown

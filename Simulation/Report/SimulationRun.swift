@@ -14,7 +14,7 @@ public struct RunResult {
     /// The elapsed virtual time.
     public let microseconds: UInt64
     /// The number of operations in the history, and how many of them succeeded.
-    public let operations: (begun: Int, answered: Int)
+    public let operationCounts: (begun: Int, completed: Int)
     /// The index of the newest committed entry.
     public let entries: UInt64
 }
@@ -49,7 +49,7 @@ extension World {
         RunResult(
             seed: setup.seed, failure: failure, traceHash: trace.hash, steps: steps,
             microseconds: now.microseconds,
-            operations: (clients.history.operations.count, clients.completedCount),
+            operationCounts: (clients.history.operations.count, clients.completedCount),
             entries: invariants.newest)
     }
 }

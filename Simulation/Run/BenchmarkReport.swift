@@ -31,7 +31,7 @@ enum BenchmarkReport {
                 return false
             }
             microseconds += result.microseconds
-            completed += result.operations.answered
+            completed += result.operationCounts.completed
         }
         let virtual = Double(microseconds) / 1e6
         let speed = Int(virtual / (System.cpuSeconds - began))

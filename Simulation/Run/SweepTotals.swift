@@ -19,7 +19,7 @@ struct SweepTotals {
         seeds += 1
         microseconds += result.microseconds
         steps += result.steps
-        operations += result.operations.answered
+        operations += result.operationCounts.completed
         if result.failure != nil { failures += 1 }
         faults.add(world.faults)
         marks.add(world.marks)
@@ -86,7 +86,7 @@ struct SweepTotals {
 extension RunResult {
     func line(_ scenario: String) -> String {
         "seed \(seed) \(scenario): hash \(String(traceHash, radix: 16)), \(steps) events, "
-            + "\(microseconds / 1_000_000) s, \(operations.answered) of \(operations.begun) completed, "
+            + "\(microseconds / 1_000_000) s, \(operationCounts.completed) of \(operationCounts.begun) completed, "
             + "\(entries) entries: \(failure.map { "\($0.rule)" } ?? "ok")"
     }
 }

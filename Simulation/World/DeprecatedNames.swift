@@ -96,3 +96,11 @@ extension Minimizer {
         prepare: @escaping (World) -> Void = { _ in }
     ) -> RunChange { minimize(scenario, seed: seed, runsMax: runsMax, prepare: prepare) }
 }
+
+extension RunResult {
+    /// The former name of `operationCounts`, with its former labels.
+    @available(*, deprecated, message: "use operationCounts")
+    public var operations: (begun: Int, answered: Int) {
+        (operationCounts.begun, operationCounts.completed)
+    }
+}

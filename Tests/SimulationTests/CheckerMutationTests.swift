@@ -83,20 +83,20 @@ struct CheckerMutationTests {
     ]
 
     static let calls: [Falsification] = [
-        Falsification("a wrong value is read", [.answer]) {
+        Falsification("a wrong value is read", [.response]) {
             $0.respond(2, Story.found([Story.item("a", "7", 2, 2, 1)]))
         },
-        Falsification("a wrong version is read", [.answer]) {
+        Falsification("a wrong version is read", [.response]) {
             $0.respond(2, Story.found([Story.item("a", "1", 2, 2, 2)]))
         },
-        Falsification("a wrong create revision is read", [.answer]) {
+        Falsification("a wrong create revision is read", [.response]) {
             $0.respond(2, Story.found([Story.item("a", "1", 1, 2, 1)]))
         },
-        Falsification("a wrong lease is read", [.answer]) {
+        Falsification("a wrong lease is read", [.response]) {
             $0.respond(2, Story.found([Story.item("a", "1", 2, 2, 1, lease: 3)]))
         },
-        Falsification("a key is not read", [.answer]) { $0.respond(2, Story.found([])) },
-        Falsification("a key that nobody put is read", [.answer]) {
+        Falsification("a key is not read", [.response]) { $0.respond(2, Story.found([])) },
+        Falsification("a key that nobody put is read", [.response]) {
             $0.respond(2, Story.found([Story.a1, Story.item("ax", "1", 2, 2, 1)]))
         },
         Falsification("a read is older than a write that ended before", [.stale]) {
@@ -113,7 +113,7 @@ struct CheckerMutationTests {
             $0.history.operations[7].outcome = .answered(
                 at: 120, Response(revision: 6, Story.found([])))
         },
-        Falsification("a serializable read mixes two revisions", [.answer]) {
+        Falsification("a serializable read mixes two revisions", [.response]) {
             $0.respond(7, revision: 6)
         },
         Falsification("writes stand against real time", [.realTime]) {
@@ -128,31 +128,31 @@ struct CheckerMutationTests {
             $0.respond(10, revision: 1_000_000_000_000)
         },
         Falsification("a revision is zero", [.revisionRange]) { $0.respond(2, revision: 0) },
-        Falsification("an acknowledged write is not applied", [.answer, .unexplained]) {
+        Falsification("an acknowledged write is not applied", [.response, .unexplained]) {
             $0.history.operations[3].request = .put(Story.put("b", "2"))
         },
-        Falsification("the previous value is wrong", [.answer]) {
+        Falsification("the previous value is wrong", [.response]) {
             $0.respond(3, .put(previous: Story.b1))
         },
-        Falsification("the previous value is not shown", [.answer]) {
+        Falsification("the previous value is not shown", [.response]) {
             $0.respond(3, .put(previous: nil))
         },
-        Falsification("a transaction takes the wrong path", [.answer, .unexplained]) {
+        Falsification("a transaction takes the wrong path", [.response, .unexplained]) {
             $0.respond(4, .txn(succeeded: false, answers: []))
         },
-        Falsification("a transaction misses its own put", [.answer]) {
+        Falsification("a transaction misses its own put", [.response]) {
             $0.respond(
                 4,
                 .txn(
                     succeeded: true,
                     answers: [.put(previous: nil), Story.found([Story.a2, Story.b1])]))
         },
-        Falsification("a condition held that does not", [.answer]) {
+        Falsification("a condition held that does not", [.response]) {
             guard case .txn(var txn) = $0.history.operations[4].request else { return }
             txn.compares = [Compare(Story.span("a"), .less, .modRevision(4))]
             $0.history.operations[4].request = .txn(txn)
         },
-        Falsification("a transaction is half applied", [.answer, .unexplained]) {
+        Falsification("a transaction is half applied", [.response, .unexplained]) {
             guard case .txn(var txn) = $0.history.operations[4].request else { return }
             txn.success.insert(.put(Story.put("e", "y")), at: 1)
             $0.history.operations[4].request = .txn(txn)
@@ -165,20 +165,20 @@ struct CheckerMutationTests {
                         Story.found([Story.a2, Story.b1, Story.c]),
                     ]))
         },
-        Falsification("a delete counts wrongly", [.answer]) {
+        Falsification("a delete counts wrongly", [.response]) {
             $0.respond(6, .deleteRange(deleted: 2, previous: [Story.b1]))
         },
-        Falsification("a delete shows the wrong value", [.answer]) {
+        Falsification("a delete shows the wrong value", [.response]) {
             $0.respond(6, .deleteRange(deleted: 1, previous: [Story.a2]))
         },
-        Falsification("a delete is undone", [.answer]) {
+        Falsification("a delete is undone", [.response]) {
             $0.respond(
                 12, .range(RangeResult([Story.a2], count: 4, more: true)))
         },
-        Falsification("more is not said", [.answer]) {
+        Falsification("more is not said", [.response]) {
             $0.respond(12, .range(RangeResult([Story.a2], count: 3, more: false)))
         },
-        Falsification("a limit is not kept", [.answer]) {
+        Falsification("a limit is not kept", [.response]) {
             $0.respond(12, .range(RangeResult([Story.a2, Story.c], count: 3, more: true)))
         },
         Falsification("nothing explains a revision", [.unexplained]) {
@@ -187,21 +187,21 @@ struct CheckerMutationTests {
         Falsification("a lost write is applied before it began", [.unexplained]) {
             $0.history.operations[8].invoked = 230
         },
-        Falsification("a lost write is applied twice", [.answer, .unexplained]) {
+        Falsification("a lost write is applied twice", [.response, .unexplained]) {
             $0.call(
                 4_200_000, .range(RangeRead(Story.span("d"))), 13,
                 Story.found([Story.item("d", "9", 7, 13, 2)]))
         },
-        Falsification("a refused write is applied", [.unexplained, .answer]) {
+        Falsification("a refused write is applied", [.unexplained, .response]) {
             $0.history.operations[8].outcome = .refused(at: 180, .other("too many requests"))
         },
     ]
 
     static let old: [Falsification] = [
-        Falsification("an old read shows the present", [.answer]) {
+        Falsification("an old read shows the present", [.response]) {
             $0.respond(5, Story.found([Story.a2, Story.b1]))
         },
-        Falsification("an old read of a revision that is not yet is answered", [.answer]) {
+        Falsification("an old read of a revision that is not yet is answered", [.response]) {
             $0.history.operations[5].request = .range(RangeRead(.everything, revision: 6))
         },
         Falsification("a read below the compacted revision is answered", [.compaction]) {

@@ -183,10 +183,10 @@ struct CheckerWatchMutationTests {
             $0.respond(19, Story.found([Story.l2]))
             $0.contents = []
         },
-        Falsification("some keys survive a revoke", [.answer, .unexplained]) {
+        Falsification("some keys survive a revoke", [.response, .unexplained]) {
             $0.respond(26, Story.found([Story.m]))
         },
-        Falsification("a revoke leaves its keys", [.answer]) {
+        Falsification("a revoke leaves its keys", [.response]) {
             $0.dropWatches()
             $0.respond(25, revision: 11)
             $0.history.operations.removeLast()

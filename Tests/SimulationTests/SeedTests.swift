@@ -48,8 +48,8 @@ struct SeedTests {
         #expect(remains.names == [], "\(name)")
         #expect(first.failure == nil, "\(name): \(first.failure?.text ?? "")")
         // Where there are elections all the time little is answered.
-        #expect(first.operations.begun > 50, "\(name) did next to nothing")
-        #expect(first.operations.answered > 0 && first.entries > 5)
+        #expect(first.operationCounts.begun > 50, "\(name) did next to nothing")
+        #expect(first.operationCounts.completed > 0 && first.entries > 5)
         let (second, _) = run(scenario, keepsLines: true)
         #expect(first.traceHash == second.traceHash, "\(name)")
         #expect(first.steps == second.steps)
@@ -82,7 +82,7 @@ struct SeedTests {
         #expect(world.setup.safetyMicroseconds <= .seconds(3))
         #expect(world.result.microseconds < .seconds(20))
         #expect(world.faults.counts.reduce(0, +) > 3)
-        #expect(world.result.operations.answered > 0)
+        #expect(world.result.operationCounts.completed > 0)
     }
 
     @Test("trace: every byte that is sent makes another hash")

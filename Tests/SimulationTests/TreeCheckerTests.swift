@@ -40,10 +40,10 @@ struct TreeCheckerTests {
             TreeHistory.Event(index: 5, body: ended, seen: 1_000_100),
         ]
         history.calls = [
-            call(.set(value: "1", timeToLive: 1), at: 10, .answered(index: 4, body: stored)),
+            call(.set(value: "1", timeToLive: 1), at: 10, .responded(index: 4, body: stored)),
             call(
                 .read(isLocal: false), at: 20,
-                .answered(index: 4, body: event("get", node("/d/a", "1", 4, 4)))),
+                .responded(index: 4, body: event("get", node("/d/a", "1", 4, 4)))),
             call(.create(value: "2"), at: 30, .refused(index: 4, code: 105)),
             call(.delete, at: 40, .unknown),
             call(.update(value: "3"), at: 1_000_200, .refused(index: 5, code: 100)),
@@ -79,7 +79,7 @@ struct TreeCheckerTests {
         #expect(isBroken { $0.events[0].body = $0.events[1].body }, "an answer that did not happen")
         #expect(
             isBroken {
-                $0.calls[1].outcome = .answered(
+                $0.calls[1].outcome = .responded(
                     index: 4, body: Self.event("get", Self.node("/d/a", "9", 4, 4)))
             }, "a read of another value")
     }
