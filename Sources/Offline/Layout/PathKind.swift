@@ -42,8 +42,7 @@ enum Paths {
     static func exists(_ path: String) throws(DiskError) -> Bool { try PathKind(path) != .missing }
 
     static func isLink(_ path: String) -> Bool {
-        var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFLNK
+        do { return try PathKind(path).isLink } catch { return false }
     }
 
     /// The names in a directory; none if the path names no directory.
