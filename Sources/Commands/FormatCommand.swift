@@ -27,6 +27,7 @@ enum FormatCommand {
 
     /// How often to try raising the format while members seem unreachable, as an idle one may not have reported yet.
     private static let attemptsMax = 10
+    /// The pause between polls, which are needed because the protocol does not push a conversion's progress.
     private static let pauseMicroseconds: UInt32 = 300_000
     private static let pollsPerReport = 30
 

@@ -160,6 +160,7 @@ final class Administrator {
                 case .failure: continue
                 }
             }
+            // Only another attempt shows whether the cluster has recovered.
             try await sleep(microseconds: .milliseconds(20))
         }
     }

@@ -32,6 +32,8 @@ func sleep(microseconds: UInt64) async throws {
 }
 
 /// Polls a condition; false if it does not hold within the limit, which is in microseconds.
+///
+/// Many conditions concern other processes, which send no event when they stop or start to serve.
 @discardableResult
 func wait(atMost limit: UInt64 = .max, until condition: () async throws -> Bool) async throws
     -> Bool

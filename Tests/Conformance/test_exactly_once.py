@@ -86,7 +86,7 @@ def test_requests_outlast_a_cut_that_ends_after_a_retransmission():
             leader, follower = cluster.leader(), cluster.follower()
             cluster.network.cut(leader, follower)
             cluster.network.cut(follower, leader)
-            time.sleep(3.6)
+            time.sleep(3.6)  # the length of the cut is what is tested
             cluster.network.heal()
             wait_until(lambda: any(swap.ended - swap.began > 3.5 for swap in load.swaps),
                        "the waiting requests are done", 1.9)
@@ -125,6 +125,7 @@ def test_a_partitioned_leader_revokes_no_lease_that_others_renewed():
         leases = list(pool.map(lambda _: clients[0].grant(ttl).ID, range(200)))
         renewals = [pool.submit(renew, others[number % 2], leases[number::10]) for number in range(10)]
         try:
+            # Only a full TTL in each phase shows that no lease expires.
             time.sleep(ttl)
             cluster.network.isolate(leader.number)
             cluster.wait_agreed(others)

@@ -88,7 +88,7 @@ package final class EtcdStore {
         }
     }
 
-    /// The revision of the last change, found by reading every key; 1 if there is none.
+    /// The revision of the last change, or 1; reads every key, because a `BoltCursor` only moves forward.
     func lastRevision() throws(CommandError) -> Int64 {
         try withFileErrors(file.path) { () throws(BoltError) in
             var revision: Int64 = 1

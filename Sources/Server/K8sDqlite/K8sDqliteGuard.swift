@@ -44,7 +44,7 @@ struct K8sDqliteGuard {
         if let problem { report(problem, to: logger) }
     }
 
-    /// Creates the link; returns the reason for a failure, or nil if the link now exists.
+    /// Creates the link, which unlike with `Paths.link` may exist already; returns the reason for a failure, or nil.
     private func makeLink() throws(DiskError) -> String? {
         guard symlink(Self.target, link) != 0 else { return nil }
         guard errno == EEXIST else { return "\(link): \(String(cString: strerror(errno)))" }

@@ -163,6 +163,7 @@ import Transport
             client: client,
             directory: try DataDirectory(path: "data", disk: FaultyDisk()), logger: Self.logger)
         check.start(confirmed: {}, failed: {})
+        // The silent port does not report connections. A pause that is too short only weakens the test.
         usleep(100_000)
         // When it stops
         let began = MonotonicClock.nanoseconds

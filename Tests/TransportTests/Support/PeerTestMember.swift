@@ -226,7 +226,7 @@ final class PeerEventLog: Sendable {
     }
 }
 
-/// Lets the other threads go on.
+/// Sleeps between polls, or before a check that something did not happen, for which there is no event to await.
 func pass(milliseconds: UInt32) {
     usleep(milliseconds * 1_000)
 }
