@@ -32,8 +32,7 @@ struct OutputRow {
     func rendered(_ format: WriteOutFormat) -> String {
         switch format {
         case .simple: fields.map(\.value.text).joined(separator: ", ")
-        case .json:
-            "{" + fields.map { "\"\($0.key)\":\($0.value.json)" }.joined(separator: ",") + "}"
+        case .json: JSON(fields.map { ($0.key, $0.value.json) }).text
         case .table: table
         }
     }
@@ -73,12 +72,12 @@ extension OutputRow.Value {
         }
     }
 
-    fileprivate var json: String {
+    fileprivate var json: JSON {
         switch self {
-        case .number(let value): "\(value)"
-        case .size(let bytes): "\(bytes)"
-        case .hash(let value): "\(value)"
-        case .text(let text): JSONText.quoted(text)
+        case .number(let value): JSON(value)
+        case .size(let bytes): JSON(bytes)
+        case .hash(let value): JSON(value)
+        case .text(let text): JSON(text)
         }
     }
 }

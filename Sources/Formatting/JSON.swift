@@ -1,5 +1,5 @@
 // JSON.swift: builds a JSON text from values.
-// Belongs here: the syntax. Never here: the fields of any document.
+// Belongs here: values for small documents. Never here: the syntax (JSONWriter.swift), the fields of any document.
 
 /// A serialized JSON value.
 package struct JSON {
@@ -16,10 +16,21 @@ package struct JSON {
 
     package init(_ value: (some BinaryInteger)?) { text = value.map { "\($0)" } ?? "null" }
 
-    package init(_ elements: [JSON]) { text = "[\(elements.map(\.text).joined(separator: ","))]" }
+    package init(_ elements: [JSON]) {
+        var json = JSONWriter()
+        json.array(of: elements) { $0.literal($1.text) }
+        text = String(decoding: json.bytes, as: UTF8.self)
+    }
 
     package init(_ fields: [(String, JSON)]) {
-        text = "{\(fields.map { "\(JSONText.quoted($0.0)):\($0.1.text)" }.joined(separator: ","))}"
+        var json = JSONWriter()
+        json.beginObject()
+        for (name, value) in fields {
+            json.key(name)
+            json.literal(value.text)
+        }
+        json.endObject()
+        text = String(decoding: json.bytes, as: UTF8.self)
     }
 
     package init(strings: [String]) { self.init(strings.map { JSON($0) }) }

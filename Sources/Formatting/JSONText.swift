@@ -23,23 +23,14 @@ package enum JSONText {
     }
 
     package static func quoted(_ text: String) -> String {
-        var bytes: [UInt8] = []
-        append(text, to: &bytes)
-        return String(decoding: bytes, as: UTF8.self)
+        var json = JSONWriter()
+        json.string(text)
+        return String(decoding: json.bytes, as: UTF8.self)
     }
 
-    /// Appends `text` as a quoted and escaped JSON string.
-    package static func append(_ text: String, to bytes: inout [UInt8]) {
-        var text = text
-        bytes.append(UInt8(ascii: "\""))
-        text.withUTF8 { escape($0, style: .minimal) { bytes.append(contentsOf: $0) } }
-        bytes.append(UInt8(ascii: "\""))
-    }
-
-    /// Passes the escaped text, without quotes, to `write` in parts; each byte of invalid UTF-8 becomes `\ufffd`.
+    /// Appends the escaped text, without quotes; each byte of invalid UTF-8 becomes `\ufffd`.
     package static func escape(
-        _ text: UnsafeBufferPointer<UInt8>, style: Style,
-        write: (UnsafeBufferPointer<UInt8>) -> Void
+        _ text: UnsafeBufferPointer<UInt8>, style: Style, to bytes: inout [UInt8]
     ) {
         var (written, position) = (0, 0)
         while position < text.count {
@@ -48,11 +39,11 @@ package enum JSONText {
             let scalar = byte < 0x80 ? Unicode.Scalar(byte) : firstScalar(of: text[start...])
             position += scalar.map(UTF8.width) ?? 1
             if let scalar, !style.escapes(scalar) { continue }
-            if written < start { write(UnsafeBufferPointer(rebasing: text[written..<start])) }
-            writeEscape(of: scalar ?? "\u{fffd}", style: style, write: write)
+            bytes += UnsafeBufferPointer(rebasing: text[written..<start])
+            writeEscape(of: scalar ?? "\u{fffd}", style: style, to: &bytes)
             written = position
         }
-        write(UnsafeBufferPointer(rebasing: text[written...]))
+        bytes += UnsafeBufferPointer(rebasing: text[written...])
     }
 
     private static func firstScalar(of text: Slice<UnsafeBufferPointer<UInt8>>) -> Unicode.Scalar? {
@@ -63,7 +54,7 @@ package enum JSONText {
 
     /// Writes the escape sequence of a scalar below U+10000.
     private static func writeEscape(
-        of scalar: Unicode.Scalar, style: Style, write: (UnsafeBufferPointer<UInt8>) -> Void
+        of scalar: Unicode.Scalar, style: Style, to bytes: inout [UInt8]
     ) {
         let letter: Unicode.Scalar =
             switch scalar {
@@ -75,15 +66,12 @@ package enum JSONText {
             case "\u{c}" where style == .go: "f"
             default: "u"
             }
-        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 6) { sequence in
-            sequence[0] = UInt8(ascii: "\\")
-            sequence[1] = UInt8(ascii: letter)
-            for place in 0..<4 {
-                let digit = UInt8((scalar.value >> (4 * place)) & 15)
-                sequence[5 - place] =
-                    digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10
-            }
-            write(UnsafeBufferPointer(rebasing: sequence[..<(letter == "u" ? 6 : 2)]))
+        bytes.append(UInt8(ascii: "\\"))
+        bytes.append(UInt8(ascii: letter))
+        guard letter == "u" else { return }
+        for place in (0..<4).reversed() {
+            let digit = UInt8((scalar.value >> (4 * place)) & 15)
+            bytes.append(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
         }
     }
 }

@@ -48,13 +48,13 @@ package final class JWTProvider: Sendable {
     /// Returns the encoded token; nil if there is no signing key or signing fails.
     package func sign(user: [UInt8], revision: UInt64, now: Int64) -> [UInt8]? {
         guard let signing = keys().signing else { return nil }
-        var claims = Array("{\"exp\":\(now + lifetimeSeconds),\"revision\":\(revision)".utf8)
-        claims += Array(",\"username\":".utf8)
-        JSONText.append(String(decoding: user, as: UTF8.self), to: &claims)
-        claims.append(UInt8(ascii: "}"))
+        let claims = JSON([
+            ("exp", JSON(now + lifetimeSeconds)), ("revision", JSON(revision)),
+            ("username", JSON(String(decoding: user, as: UTF8.self))),
+        ])
         var text = Self.base64(Array("{\"alg\":\"\(method.name)\",\"typ\":\"JWT\"}".utf8))
         text.append(UInt8(ascii: "."))
-        text += Self.base64(claims)
+        text += Self.base64(Array(claims.text.utf8))
         guard let signature = signing.sign(text) else { return nil }
         return text + [UInt8(ascii: ".")] + Self.base64(signature)
     }

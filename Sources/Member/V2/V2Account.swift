@@ -3,6 +3,7 @@
 // Source: etcd 3.5, which stores the same JSON in its tree, so its data can be imported unchanged.
 
 package import Etcd
+internal import Formatting
 
 /// The resource that a request under /v2/auth addresses.
 package enum V2Account: Hashable, Sendable {
@@ -84,20 +85,13 @@ package struct V2User: Equatable {
     package var isUpdate: Bool { grant?.isEmpty == false || revoke?.isEmpty == false }
 
     package var json: [UInt8] {
-        var json = V2JSON()
-        json.append("{\"user\":")
-        json.append(text: Array(name.utf8))
-        if !password.isEmpty {
-            json.append(",\"password\":")
-            json.append(text: Array(password.utf8))
-        }
-        json.append(",\"roles\":")
-        json.append(texts: roles)
-        for (name, list) in [("grant", grant), ("revoke", revoke)] where list?.isEmpty == false {
-            json.append(",\"\(name)\":")
-            json.append(texts: list)
-        }
-        json.append("}")
+        var json = V2JSON.object()
+        json.text("user", name)
+        if !password.isEmpty { json.text("password", password) }
+        json.texts("roles", roles)
+        if grant?.isEmpty == false { json.texts("grant", grant) }
+        if revoke?.isEmpty == false { json.texts("revoke", revoke) }
+        json.endObject()
         return json.bytes
     }
 
@@ -153,12 +147,13 @@ package struct V2Permissions: Equatable {
         }
     }
 
-    fileprivate func append(to json: inout V2JSON) {
-        json.append("{\"kv\":{\"read\":")
-        json.append(texts: read)
-        json.append(",\"write\":")
-        json.append(texts: write)
-        json.append("}}")
+    fileprivate func append(as name: String, to json: inout JSONWriter) {
+        json.beginObject(name)
+        json.beginObject("kv")
+        json.texts("read", read)
+        json.texts("write", write)
+        json.endObject()
+        json.endObject()
     }
 
     fileprivate func granting(
@@ -223,20 +218,12 @@ package struct V2Role: Equatable {
     package var isUpdate: Bool { grant?.isEmpty == false || revoke?.isEmpty == false }
 
     package var json: [UInt8] {
-        var json = V2JSON()
-        json.append("{\"role\":")
-        json.append(text: Array(name.utf8))
-        json.append(",\"permissions\":")
-        permissions.append(to: &json)
-        if let grant {
-            json.append(",\"grant\":")
-            grant.append(to: &json)
-        }
-        if let revoke {
-            json.append(",\"revoke\":")
-            revoke.append(to: &json)
-        }
-        json.append("}")
+        var json = V2JSON.object()
+        json.text("role", name)
+        permissions.append(as: "permissions", to: &json)
+        grant?.append(as: "grant", to: &json)
+        revoke?.append(as: "revoke", to: &json)
+        json.endObject()
         return json.bytes
     }
 
@@ -270,15 +257,11 @@ private struct V2StringSet {
     }
 }
 
-extension V2JSON {
-    /// Appends an array of strings, or `null` for nil.
-    fileprivate mutating func append(texts: [String]?) {
-        guard let texts else { return append("null") }
-        append("[")
-        for (index, text) in texts.enumerated() {
-            if index > 0 { append(",") }
-            append(text: Array(text.utf8))
-        }
-        append("]")
+extension JSONWriter {
+    /// Adds an array of strings, or `null` for nil.
+    fileprivate mutating func texts(_ name: String, _ texts: [String]?) {
+        key(name)
+        guard let texts else { return literal("null") }
+        array(of: texts) { $0.string($1) }
     }
 }

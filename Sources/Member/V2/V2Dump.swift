@@ -2,6 +2,7 @@
 // Belongs here: node order, chunking. Never here: client reads (V2Reader.swift), files (Offline).
 
 internal import Etcd
+internal import Formatting
 package import Storage
 
 /// Produces the response to a recursive GET of the root, including hidden keys, in chunks of about 1 MiB.
@@ -21,6 +22,7 @@ package struct V2Dump {
     private let tables: TreeTables
     private let times: V2Times
     private var open: [Open] = []
+    private var json = V2JSON.event("get")
     private var hasBegun = false
     package private(set) var keyCount = 0
 
@@ -32,14 +34,12 @@ package struct V2Dump {
 
     /// Returns the next chunk; nil at the end.
     package mutating func next() throws(StorageError) -> [UInt8]? {
-        var json = V2JSON()
         if !hasBegun {
             hasBegun = true
-            json.append("{\"action\":\"get\",\"node\":")
             begin(
                 TreeNode(
                     parent: 0, name: [], directory: V2Path.Root.keys.rawValue, createdIndex: 0,
-                    modifiedIndex: 0), path: [], &json)
+                    modifiedIndex: 0), path: [])
         }
         while let index = open.indices.last, json.bytes.count < Self.partBytes {
             if open[index].next.isEmpty, try tables.exist() {
@@ -48,30 +48,31 @@ package struct V2Dump {
                     limit: V2Limits.rowsPerRead)[...]
             }
             if let child = open[index].next.popFirst() {
-                write(child, in: index, &json)
+                write(child, in: index)
                 continue
             }
-            if open[index].last != nil { json.append("]") }
+            if open[index].last != nil { json.endArray() }
             json.close(open[index].node)
             open.removeLast()
-            if open.isEmpty { json.append("}\n") }
+            if open.isEmpty { json.bytes = json.endLine() }
         }
+        defer { json.bytes = [] }
         return json.bytes.isEmpty ? nil : json.bytes
     }
 
     private static let partBytes = 1 << 20
 
     /// Writes a key, or opens a directory so that its children are written next.
-    private mutating func write(_ child: TreeNode, in index: Int, _ json: inout V2JSON) {
-        json.append(open[index].last == nil ? ",\"nodes\":[" : ",")
+    private mutating func write(_ child: TreeNode, in index: Int) {
+        if open[index].last == nil { json.beginArray("nodes") }
         open[index].last = child.name
         let path = open[index].path + [UInt8(ascii: "/")] + child.name
-        guard !child.isDirectory else { return begin(child, path: path, &json) }
+        guard !child.isDirectory else { return begin(child, path: path) }
         json.append(child, path: path, times)
         keyCount += 1
     }
 
-    private mutating func begin(_ node: TreeNode, path: [UInt8], _ json: inout V2JSON) {
+    private mutating func begin(_ node: TreeNode, path: [UInt8]) {
         json.open(node, path: path, times)
         open.append(Open(node: node, path: path))
     }

@@ -2,6 +2,8 @@
 // Belongs here: the table. Never here: when an error occurs (V2Tree.swift; V2KeysRequest.swift for forms).
 // Source: etcd 3.5, errorcode of API v2; clients print these messages.
 
+internal import Formatting
+
 /// An API v2 error response.
 package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     /// etcd's error codes.
@@ -83,14 +85,11 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// The JSON body of the response.
     package var body: [UInt8] {
-        var json = V2JSON()
-        json.append("{\"errorCode\":\(code.rawValue),\"message\":")
-        json.append(text: Array(text.utf8))
-        if !cause.isEmpty {
-            json.append(",\"cause\":")
-            json.append(text: cause)
-        }
-        json.append(",\"index\":\(index)}\n")
-        return json.bytes
+        var json = V2JSON.object()
+        json.number("errorCode", Int64(code.rawValue))
+        json.text("message", text)
+        if !cause.isEmpty { json.text("cause", utf8: cause) }
+        json.number("index", index)
+        return json.endLine()
     }
 }

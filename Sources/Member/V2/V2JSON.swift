@@ -1,5 +1,5 @@
 // V2JSON.swift: the JSON encoding of API v2 nodes and events.
-// Belongs here: field order, omitted fields. Never here: selecting nodes, escapes (JSONText.swift).
+// Belongs here: field order, omitted fields. Never here: selecting nodes, the syntax (JSONWriter.swift).
 // Source: etcd 3.5's responses, as written by Go's encoder.
 
 internal import Formatting
@@ -23,72 +23,55 @@ package struct V2Times: Sendable {
     }
 }
 
-struct V2JSON {
-    private(set) var bytes: [UInt8] = []
-
-    mutating func append(_ part: String) {
-        var part = part
-        part.withUTF8 { bytes.append(contentsOf: $0) }
+enum V2JSON {
+    /// Returns a writer with an open object and the HTML-safe escapes of Go.
+    static func object() -> JSONWriter {
+        var json = JSONWriter(.go)
+        json.beginObject()
+        return json
     }
 
-    mutating func append(_ part: [UInt8]) { bytes.append(contentsOf: part) }
-
-    /// Appends a numeric field; `name` must include the leading comma, the quotes and the colon.
-    mutating func append(_ name: String, _ number: Int64) {
-        append(name)
-        append(String(number))
+    /// Returns a writer with an open event, whose next value is the event's node.
+    static func event(_ action: String) -> JSONWriter {
+        var json = object()
+        json.text("action", action)
+        json.key("node")
+        return json
     }
 
-    /// Appends a quoted string with HTML-safe escaping, as Go does.
-    mutating func append(text: [UInt8]) {
-        bytes.append(UInt8(ascii: "\""))
-        text.withUnsafeBufferPointer { text in
-            JSONText.escape(text, style: .go) { bytes.append(contentsOf: $0) }
-        }
-        bytes.append(UInt8(ascii: "\""))
-    }
-
+    /// The length of `text` in a response, without the quotes.
     static func escapedCount(_ text: [UInt8]) -> Int {
-        var count = 0
-        text.withUnsafeBufferPointer { JSONText.escape($0, style: .go) { count += $0.count } }
-        return count
+        var json = JSONWriter(.go)
+        json.string(utf8: text)
+        return json.bytes.count - 2
+    }
+}
+
+extension JSONWriter {
+    mutating func text(_ name: String, utf8: [UInt8]) {
+        key(name)
+        string(utf8: utf8)
     }
 
-    /// Opens a node's JSON object and appends the fields that precede its children.
+    /// Opens a node's object and writes the fields that precede its children.
     mutating func open(_ node: TreeNode, path: [UInt8], showsContent: Bool = true, _ times: V2Times)
     {
-        var isFirst = true
-        func comma(_ json: inout Self) {
-            json.bytes.append(isFirst ? UInt8(ascii: "{") : UInt8(ascii: ","))
-            isFirst = false
-        }
-        if !path.isEmpty {
-            comma(&self)
-            append("\"key\":")
-            append(text: path)
-        }
-        if node.isDirectory {
-            comma(&self)
-            append("\"dir\":true")
-        } else if showsContent {
-            comma(&self)
-            append("\"value\":")
-            append(text: node.value)
-        }
-        if showsContent, node.expires != 0 {
-            comma(&self)
-            append("\"expiration\":\"\(UTCTime(nanoseconds: node.expires + times.offset))\"")
-            let left = times.secondsLeft(until: node.expires)
-            if left != 0 { append(",\"ttl\":", left) }
-        }
-        if isFirst { append("{") }
+        beginObject()
+        if !path.isEmpty { text("key", utf8: path) }
+        if node.isDirectory { flag("dir", true) }
+        guard showsContent else { return }
+        if !node.isDirectory { text("value", utf8: node.value) }
+        guard node.expires != 0 else { return }
+        text("expiration", "\(UTCTime(nanoseconds: node.expires + times.offset))")
+        let left = times.secondsLeft(until: node.expires)
+        if left != 0 { number("ttl", left) }
     }
 
-    /// Appends the fields that follow a node's children and closes its object.
+    /// Writes the fields that follow a node's children and closes its object.
     mutating func close(_ node: TreeNode) {
-        if node.modifiedIndex != 0 { append(",\"modifiedIndex\":", node.modifiedIndex) }
-        if node.createdIndex != 0 { append(",\"createdIndex\":", node.createdIndex) }
-        append("}")
+        if node.modifiedIndex != 0 { number("modifiedIndex", node.modifiedIndex) }
+        if node.createdIndex != 0 { number("createdIndex", node.createdIndex) }
+        endObject()
     }
 
     mutating func append(

@@ -2,6 +2,7 @@
 // Belongs here: node lookup, listings, event history. Never here: writes (V2Tree.swift), choosing the state to read.
 
 internal import Etcd
+internal import Formatting
 package import Storage
 
 package enum V2Failure: Error {
@@ -114,11 +115,9 @@ package struct V2Reader {
         guard let found, isKnown, !found.node.isDirectory, found.node.expires == 0,
             found.other != Self.enabledValue
         else { return nil }
-        var json = V2JSON()
-        json.append("{\"action\":\"get\",\"node\":")
+        var json = V2JSON.event("get")
         json.append(found.node, path: path.text, V2Times(offset: 0, now: 0))
-        json.append("}\n")
-        return V2Response(index: found.index, body: json.bytes, isCreated: false)
+        return V2Response(index: found.index, body: json.endLine(), isCreated: false)
     }
 
     func refusal(_ code: V2Error.Code, _ cause: [UInt8]) throws(V2Failure) -> V2Failure {
@@ -153,8 +152,7 @@ package struct V2Reader {
         at path: V2Path, isRecursive: Bool, _ times: V2Times
     ) throws(V2Failure) -> [UInt8] {
         let node = try node(at: path)
-        var json = V2JSON()
-        json.append("{\"action\":\"get\",\"node\":")
+        var json = V2JSON.event("get")
         json.open(node, path: path.text, times)
         if node.isDirectory {
             try appendChildren(
@@ -162,13 +160,12 @@ package struct V2Reader {
                 times)
         }
         json.close(node)
-        json.append("}\n")
-        return json.bytes
+        return json.endLine()
     }
 
     /// Appends the non-hidden children in name order; appends nothing if there are none.
     private func appendChildren(
-        of directory: Int64, path: [UInt8], depth: Int, to json: inout V2JSON, _ times: V2Times
+        of directory: Int64, path: [UInt8], depth: Int, to json: inout JSONWriter, _ times: V2Times
     ) throws(V2Failure) {
         guard try wrappingStorageErrors({ () throws(StorageError) in try tables.exist() }) else {
             return
@@ -180,7 +177,7 @@ package struct V2Reader {
                 try tables.children(of: directory, after: last, limit: V2Limits.rowsPerRead)
             }
             for node in rows where !V2Path.isHidden(node.name) {
-                json.append(count == 0 ? ",\"nodes\":[" : ",")
+                if count == 0 { json.beginArray("nodes") }
                 count += 1
                 let childPath = path + [UInt8(ascii: "/")] + node.name
                 json.open(node, path: childPath, times)
@@ -201,7 +198,7 @@ package struct V2Reader {
             let skip: [UInt8] = [UInt8(ascii: "_"), 0xff, 0xff, 0xff, 0xff]
             last = V2Path.isHidden(end) && end.lexicographicallyPrecedes(skip) ? skip : end
         }
-        if count > 0 { json.append("]") }
+        if count > 0 { json.endArray() }
     }
 
     /// Returns the non-hidden names in a directory, in order.

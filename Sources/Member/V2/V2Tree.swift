@@ -3,6 +3,7 @@
 // Source: etcd 3.5's responses; Documentation/clients/V2.md. Nothing is written until all checks have passed.
 
 internal import Etcd
+internal import Formatting
 package import Storage
 
 /// The leader's writable API v2 tree; confined to the replica loop.
@@ -141,14 +142,13 @@ package final class V2Tree {
     ) throws(V2Failure) -> V2Response {
         let name = operation.rawValue
         let isWatchable = change.root == .keys
-        var json = V2JSON()
-        json.append("{\"action\":\"\(name)\",\"node\":")
+        var json = V2JSON.event(name)
         json.append(node, path: path, showsContent: !isRemoval, change.times)
         if let former {
-            json.append(",\"prevNode\":")
+            json.key("prevNode")
             json.append(former, path: path, change.times)
         }
-        json.append("}\n")
+        let body = json.endLine()
         lastIndex = node.modifiedIndex
         if !isWatchable { cachedIsAuthEnabled = nil }
         noteChange()
@@ -158,12 +158,12 @@ package final class V2Tree {
                     index: node.modifiedIndex, path: isWatchable ? path : [],
                     isRefresh: change.isRefresh || !isWatchable,
                     removesDirectory: isRemoval && node.isDirectory,
-                    body: isWatchable ? json.bytes : []))
+                    body: isWatchable ? body : []))
         }
         let omitsNodes = change.omitsNodes && !isRemoval
         return V2Response(
             index: node.modifiedIndex,
-            body: omitsNodes ? Array("{\"action\":\"\(name)\"}\n".utf8) : json.bytes,
+            body: omitsNodes ? Array("{\"action\":\"\(name)\"}\n".utf8) : body,
             isCreated: operation == .create || operation == .set && former == nil)
     }
 

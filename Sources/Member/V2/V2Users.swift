@@ -3,6 +3,7 @@
 // Source: etcd 3.5 with --enable-v2. Nothing is cached: each request reads its user and roles from the database.
 
 internal import Etcd
+internal import Formatting
 internal import Storage
 
 /// The permission that a request requires.
@@ -196,17 +197,16 @@ extension V2Reader {
                 throw .account(.noRole(name))
             }
         }
-        var json = V2JSON()
-        json.append("{\"user\":")
-        json.append(text: Array(user.name.utf8))
-        guard !roles.isEmpty else { return json.bytes + [UInt8(ascii: "}")] }
-        // Drop the opening brace to merge "roles" into the user's object.
-        return json.bytes + [UInt8(ascii: ",")] + Self.object("roles", roles).dropFirst()
+        return Self.object(user: user.name, "roles", roles)
     }
 
-    private static func object(_ name: String, _ list: [[UInt8]]) -> [UInt8] {
-        Array("{\"\(name)\":[".utf8) + list.joined(separator: [UInt8(ascii: ",")])
-            + Array("]}".utf8)
+    /// Returns an object with the user's name, if given, and a list of encoded values, if there are any.
+    private static func object(user: String? = nil, _ name: String, _ list: [[UInt8]]) -> [UInt8] {
+        var json = V2JSON.object()
+        if let user { json.text("user", user) }
+        if !list.isEmpty { json.array(name, of: list) { $0.splice($1) } }
+        json.endObject()
+        return json.bytes
     }
 }
 

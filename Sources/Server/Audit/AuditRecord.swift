@@ -4,7 +4,9 @@
 
 internal import Calls
 internal import Etcd
+internal import Formatting
 internal import Member
+internal import Query
 
 /// The audit record of a call, or of a watch created on a stream.
 struct AuditRecord {
@@ -31,14 +33,12 @@ struct AuditRecord {
 
     /// The line, with its newline.
     func line(at time: LogTimestamp) -> [UInt8] {
-        var json = JSONLine()
-        json.time("ts", time)
-        json.text("event", "\(event)")
+        var json = Self.begin("\(event)", at: time)
         json.text("rpc", rpc)
         json.text("remote", remote)
         if let user { json.text("user", user) }
         if let certificate { json.text("certificate", certificate) }
-        json.fields(subject)
+        json.splice(subject)
         json.number("request_bytes", Int64(requestBytes))
         if let microseconds {
             json.number("response_bytes", Int64(responseBytes))
@@ -48,122 +48,51 @@ struct AuditRecord {
         if let revision { json.number("revision", revision) }
         if let succeeded { json.flag("succeeded", succeeded) }
         if !error.isEmpty { json.text("error", error) }
-        return json.finish()
+        return json.endLine()
     }
 
     /// The line for an expired lease, whose keys were deleted without a client call.
     static func expired(_ expiry: LeaseExpiry, at time: LogTimestamp) -> [UInt8] {
-        var json = JSONLine()
-        json.time("ts", time)
-        json.text("event", "expired")
+        var json = Self.begin("expired", at: time)
         json.number("lease", expiry.lease)
         json.number("revision", expiry.revision)
         json.number("count", Int64(expiry.keyCount))
-        let keys = expiry.keys.map { key in
-            var shown = JSONLine()
-            shown.key("key", key)
-            return shown.encodedFields
+        json.array("keys", of: expiry.keys) { json, key in
+            json.beginObject()
+            json.binary("key", key)
+            json.endObject()
         }
-        json.list("keys", keys)
-        return json.finish()
+        return json.endLine()
     }
 
     /// The line that stands in for `count` lines dropped from a full buffer.
     static func missing(_ count: UInt64) -> [UInt8] {
-        var json = JSONLine()
-        json.time("ts", .now())
-        json.text("event", "dropped")
+        var json = Self.begin("dropped", at: .now())
         json.number("count", Int64(clamping: count))
-        return json.finish()
+        return json.endLine()
+    }
+
+    private static func begin(_ event: String, at time: LogTimestamp) -> JSONWriter {
+        var json = LogLine.writer()
+        json.beginObject()
+        json.key("ts")
+        json.plainString(time.write)
+        json.text("event", event)
+        return json
     }
 }
 
-/// Builds a single-line JSON object.
-struct JSONLine {
-    private var bytes: [UInt8] = []
-
-    init() {
-        bytes.reserveCapacity(320)
-    }
-
-    mutating func time(_ name: StaticString, _ time: LogTimestamp) {
-        begin(name)
-        bytes.append(UInt8(ascii: "\""))
-        time.write(to: &bytes)
-        bytes.append(UInt8(ascii: "\""))
-    }
-
-    mutating func text(_ name: StaticString, _ text: String) {
-        begin(name)
-        LogLine.quote(text, to: &bytes)
-    }
-
-    mutating func number(_ name: StaticString, _ number: Int64) {
-        begin(name)
-        bytes.append(contentsOf: "\(number)".utf8)
-    }
-
-    mutating func flag(_ name: StaticString, _ value: Bool) {
-        begin(name)
-        bytes.append(contentsOf: (value ? "true" : "false").utf8)
-    }
-
+extension JSONWriter {
     /// Adds bytes as text if they are valid UTF-8, otherwise as hex under `NAME_hex`; truncates at `keyBytesMax`.
-    mutating func key(_ name: StaticString, _ key: Bytes) {
-        let isTruncated = key.count > Self.keyBytesMax
-        let shown = key.withUnsafeBytes { Array($0.prefix(Self.keyBytesMax)) }
-        if let text = String(validating: shown, as: UTF8.self) {
-            self.text(name, text)
+    mutating func binary(_ name: String, _ value: Bytes) {
+        let shown = value.withUnsafeBytes { Array($0.prefix(Self.keyBytesMax)) }
+        if let valid = String(validating: shown, as: UTF8.self) {
+            text(name, valid)
         } else {
-            begin(name, suffix: "_hex")
-            bytes.append(UInt8(ascii: "\""))
-            for byte in shown {
-                bytes.append(Self.digits[Int(byte >> 4)])
-                bytes.append(Self.digits[Int(byte & 15)])
-            }
-            bytes.append(UInt8(ascii: "\""))
+            text(name + "_hex", shown.map(ReadableText.hexadecimal).joined())
         }
-        if isTruncated { number("key_bytes", Int64(key.count)) }
-    }
-
-    mutating func fields(_ encoded: [UInt8]) {
-        guard !encoded.isEmpty else { return }
-        if !bytes.isEmpty { bytes.append(UInt8(ascii: ",")) }
-        bytes += encoded
-    }
-
-    /// Adds an array of objects, each given as its encoded fields.
-    mutating func list(_ name: StaticString, _ objects: [[UInt8]]) {
-        begin(name)
-        bytes.append(UInt8(ascii: "["))
-        for (index, object) in objects.enumerated() {
-            if index > 0 { bytes.append(UInt8(ascii: ",")) }
-            bytes.append(UInt8(ascii: "{"))
-            bytes += object
-            bytes.append(UInt8(ascii: "}"))
-        }
-        bytes.append(UInt8(ascii: "]"))
-    }
-
-    /// The fields without braces, for embedding in another object.
-    var encodedFields: [UInt8] { bytes }
-
-    consuming func finish() -> [UInt8] {
-        [UInt8(ascii: "{")] + bytes + [UInt8(ascii: "}"), UInt8(ascii: "\n")]
-    }
-
-    private mutating func begin(_ name: StaticString, suffix: StaticString = "") {
-        if !bytes.isEmpty { bytes.append(UInt8(ascii: ",")) }
-        bytes.append(UInt8(ascii: "\""))
-        for part in [name, suffix] {
-            bytes.append(
-                contentsOf: UnsafeRawBufferPointer(
-                    start: part.utf8Start, count: part.utf8CodeUnitCount))
-        }
-        bytes.append(UInt8(ascii: "\""))
-        bytes.append(UInt8(ascii: ":"))
+        if value.count > Self.keyBytesMax { number("key_bytes", Int64(value.count)) }
     }
 
     private static let keyBytesMax = 1024
-    private static let digits = Array("0123456789abcdef".utf8)
 }

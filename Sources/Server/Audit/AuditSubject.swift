@@ -2,6 +2,7 @@
 // Belongs here: which request fields are logged. Never here: when they are logged (CallObserver.swift).
 
 internal import Etcd
+internal import Formatting
 
 /// The part of a request that an audit log shows.
 enum AuditSubject {
@@ -24,7 +25,7 @@ enum AuditSubject {
     }
 
     private static func encode(_ method: Method, _ message: [UInt8]) throws(WireError) -> [UInt8] {
-        var json = JSONLine()
+        var json = LogLine.writer()
         switch method {
         case .range, .rangeStream:
             let request = try RangeRequest(decoding: message)
@@ -77,7 +78,7 @@ enum AuditSubject {
         case .changes:
             let request = try ChangesRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)
-        case .query: json.key("sql", Bytes(try QueryRequest(decoding: message).sql))
+        case .query: json.binary("sql", Bytes(try QueryRequest(decoding: message).sql))
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             try coordination(method, message, &json)
         case .authenticate, .userAdd, .userGet, .userDelete, .userChangePassword, .userGrantRole,
@@ -90,11 +91,12 @@ enum AuditSubject {
             .healthWatch, .healthList:
             break
         }
-        return json.encodedFields
+        return json.bytes
     }
 
     /// Adds the first operations of a transaction, and its label if `martlet undo` sent it.
-    private static func transaction(_ message: [UInt8], _ json: inout JSONLine) throws(WireError) {
+    private static func transaction(_ message: [UInt8], _ json: inout JSONWriter) throws(WireError)
+    {
         let request = try TxnRequest(decoding: message)
         var usage = OutputUsage()
         txn(request, &json, &usage)
@@ -102,37 +104,38 @@ enum AuditSubject {
         if usage.operations < all { json.number("operations", Int64(all)) }
         // A malformed label must not hide the operations.
         let undo = UndoLabel(valid: message)?.text ?? Bytes()
-        if !undo.isEmpty { json.key("undo", undo) }
+        if !undo.isEmpty { json.binary("undo", undo) }
     }
 
     /// Adds the names of locks and elections, and the keys that represent their owners.
     private static func coordination(
-        _ method: Method, _ message: [UInt8], _ json: inout JSONLine
+        _ method: Method, _ message: [UInt8], _ json: inout JSONWriter
     ) throws(WireError) {
         switch method {
         case .lock:
             let request = try LockRequest(decoding: message)
-            json.key("name", request.name)
+            json.binary("name", request.name)
             if request.lease != 0 { json.number("lease", request.lease) }
-        case .unlock: json.key("key", try UnlockRequest(decoding: message).key)
+        case .unlock: json.binary("key", try UnlockRequest(decoding: message).key)
         case .campaign:
             let request = try CampaignRequest(decoding: message)
-            json.key("name", request.name)
+            json.binary("name", request.name)
             json.number("value_bytes", Int64(request.value.count))
             if request.lease != 0 { json.number("lease", request.lease) }
         case .proclaim:
             let request = try ProclaimRequest(decoding: message)
-            json.key("key", request.leader?.key ?? Bytes())
+            json.binary("key", request.leader?.key ?? Bytes())
             json.number("value_bytes", Int64(request.value.count))
-        case .leader, .observe: json.key("name", try LeaderRequest(decoding: message).name)
-        case .resign: json.key("key", try ResignRequest(decoding: message).leader?.key ?? Bytes())
+        case .leader, .observe: json.binary("name", try LeaderRequest(decoding: message).name)
+        case .resign:
+            json.binary("key", try ResignRequest(decoding: message).leader?.key ?? Bytes())
         default: preconditionFailure("\(method) is of another service")
         }
     }
 
     /// Adds the names of users and roles, and the key ranges of permissions.
     private static func account(
-        _ method: Method, _ message: [UInt8], _ json: inout JSONLine
+        _ method: Method, _ message: [UInt8], _ json: inout JSONWriter
     ) throws(WireError) {
         switch method {
         case .authenticate: json.text("name", try AuthenticateRequest(decoding: message).name)
@@ -159,34 +162,33 @@ enum AuditSubject {
         }
     }
 
-    private static func range(_ key: Bytes, _ end: Bytes, _ json: inout JSONLine) {
-        json.key("key", key)
-        if !end.isEmpty { json.key("range_end", end) }
+    private static func range(_ key: Bytes, _ end: Bytes, _ json: inout JSONWriter) {
+        json.binary("key", key)
+        if !end.isEmpty { json.binary("range_end", end) }
     }
 
-    private static func put(_ request: PutRequest, _ json: inout JSONLine) {
-        json.key("key", request.key)
+    private static func put(_ request: PutRequest, _ json: inout JSONWriter) {
+        json.binary("key", request.key)
         json.number("value_bytes", Int64(request.value.count))
         if request.lease != 0 { json.number("lease", request.lease) }
     }
 
-    private static func member(_ id: UInt64, _ json: inout JSONLine) {
+    private static func member(_ id: UInt64, _ json: inout JSONWriter) {
         json.text("member", id.idText)
     }
 
     private static func txn(
-        _ request: TxnRequest, _ json: inout JSONLine, _ usage: inout OutputUsage
+        _ request: TxnRequest, _ json: inout JSONWriter, _ usage: inout OutputUsage
     ) {
         json.number("compares", Int64(request.compare.count))
-        for (name, operations) in [
-            ("success" as StaticString, request.success), ("failure", request.failure),
-        ] {
-            var list: [[UInt8]] = []
+        for (name, operations) in [("success", request.success), ("failure", request.failure)] {
+            guard !operations.isEmpty, !usage.isFull else { continue }
+            json.beginArray(name)
             for each in operations {
                 guard !usage.isFull else { break }
-                list.append(operation(each, &usage))
+                operation(each, &json, &usage)
             }
-            if !list.isEmpty { json.list(name, list) }
+            json.endArray()
         }
     }
 
@@ -199,9 +201,13 @@ enum AuditSubject {
         return sum
     }
 
-    private static func operation(_ operation: RequestOp, _ usage: inout OutputUsage) -> [UInt8] {
+    private static func operation(
+        _ operation: RequestOp, _ json: inout JSONWriter, _ usage: inout OutputUsage
+    ) {
         usage.operations += 1
-        var json = JSONLine()
+        json.beginObject()
+        defer { json.endObject() }
+        let start = json.bytes.count
         switch operation {
         case .range(let request):
             json.text("op", "range")
@@ -216,10 +222,9 @@ enum AuditSubject {
             json.text("op", "txn")
             txn(request, &json, &usage)
             // The bytes of the nested operations are already counted.
-            return json.encodedFields
+            return
         case .none: json.text("op", "none")
         }
-        usage.bytes += json.encodedFields.count
-        return json.encodedFields
+        usage.bytes += json.bytes.count - start
     }
 }

@@ -138,11 +138,11 @@ extension V2Endpoints {
     }
 
     private static func json(_ member: WireMember) -> String {
-        func list(_ urls: [String]) -> String { urls.map(JSONText.quoted).joined(separator: ",") }
-        return """
-            {"id":"\(member.id.idText)","name":\(JSONText.quoted(member.name)),\
-            "peerURLs":[\(list(member.peerURLs))],"clientURLs":[\(list(member.clientURLs))]}
-            """
+        JSON([
+            ("id", JSON(member.id.idText)), ("name", JSON(member.name)),
+            ("peerURLs", JSON(strings: member.peerURLs)),
+            ("clientURLs", JSON(strings: member.clientURLs)),
+        ]).text
     }
 
     // MARK: /v2/machines

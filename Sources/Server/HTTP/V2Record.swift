@@ -4,6 +4,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Services
 internal import Transport
@@ -20,16 +21,16 @@ extension AuditRecord {
             remote: request.peer.address, user: user,
             certificate: request.peer.certificateCommonName)
         requestBytes = request.body.count
-        var json = JSONLine()
+        var json = LogLine.writer()
         switch keys {
         case .read(let path, _, let isRecursive, _):
-            json.key("key", path.displayKey)
+            json.binary("key", path.displayKey)
             if isRecursive { json.flag("recursive", true) }
         case .watch(let interest, _, let index, _):
-            json.key("key", V2Path(.keys, interest.path).displayKey)
+            json.binary("key", V2Path(.keys, interest.path).displayKey)
             if index > 0 { json.number("index", index) }
         case .change(let command):
-            json.key("key", V2Path(.keys, command.path.array).displayKey)
+            json.binary("key", V2Path(.keys, command.path.array).displayKey)
             if !command.value.isEmpty { json.number("value_bytes", Int64(command.value.count)) }
             if let seconds = command.timeToLive { json.number("ttl", Int64(clamping: seconds)) }
             if command.isRecursive { json.flag("recursive", true) }
@@ -38,7 +39,7 @@ extension AuditRecord {
             let name = parts.dropFirst(areaLength).joined(separator: "/")
             if !name.isEmpty { json.text("name", name) }
         }
-        subject = json.encodedFields
+        subject = json.bytes
     }
 }
 

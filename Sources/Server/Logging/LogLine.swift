@@ -12,34 +12,41 @@ enum LogLine {
         _ format: LogFormat, level: Logger.Level, time: LogTimestamp, message: String,
         fields: [(name: String, value: Logger.MetadataValue)]
     ) -> [UInt8] {
-        var line: [UInt8] = []
-        line.reserveCapacity(256)
+        var json = writer()
         switch format {
         case .json:
-            append(#"{"level":"\#(word(for: level))","ts":""#, to: &line)
-            time.write(to: &line)
-            append(#"","msg":"#, to: &line)
-            quote(message, to: &line)
+            json.beginObject()
+            json.text("level", word(for: level))
+            json.key("ts")
+            json.plainString(time.write)
+            json.text("msg", message)
             for field in fields.prefix(LogLimits.fieldsMax) {
-                line.append(UInt8(ascii: ","))
-                append(field, reserving: ["level", "ts", "msg"], to: &line)
+                append(field, reserving: ["level", "ts", "msg"], to: &json)
             }
-            line.append(UInt8(ascii: "}"))
+            return json.endLine()
         case .console:
+            var line: [UInt8] = []
             time.write(to: &line)
-            append("\t\(word(for: level))\t", to: &line)
-            escape(message, to: &line)
-            if !fields.isEmpty {
-                append("\t{", to: &line)
-                for (index, field) in fields.prefix(LogLimits.fieldsMax).enumerated() {
-                    if index > 0 { append(", ", to: &line) }
-                    append(field, reserving: [], to: &line)
-                }
-                line.append(UInt8(ascii: "}"))
+            line += "\t\(word(for: level))\t".utf8
+            // The message has JSON's escapes, but no quotes.
+            json.string(message)
+            line += json.bytes.dropFirst().dropLast()
+            for (index, field) in fields.prefix(LogLimits.fieldsMax).enumerated() {
+                json = writer()
+                append(field, reserving: [], to: &json)
+                line += (index == 0 ? "\t{" : ", ").utf8
+                line += json.bytes
             }
+            line += (fields.isEmpty ? "\n" : "}\n").utf8
+            return line
         }
-        line.append(UInt8(ascii: "\n"))
-        return line
+    }
+
+    /// Returns a writer with the escapes and the length limit of log lines.
+    static func writer() -> JSONWriter {
+        var json = JSONWriter(.log, textBytesMax: LogLimits.textBytesMax)
+        json.bytes.reserveCapacity(320)
+        return json
     }
 
     /// zap's name for a level.
@@ -60,61 +67,24 @@ enum LogLine {
 
     private static func append(
         _ field: (name: String, value: Logger.MetadataValue), reserving reserved: Set<String>,
-        to line: inout [UInt8]
+        to json: inout JSONWriter
     ) {
-        quote(reserved.contains(field.name) ? "field.\(field.name)" : field.name, to: &line)
-        line.append(UInt8(ascii: ":"))
-        if secretNames.contains(field.name) {
-            quote("(hidden)", to: &line)
-        } else {
-            append(field.value, to: &line)
-        }
+        json.key(reserved.contains(field.name) ? "field.\(field.name)" : field.name)
+        append(secretNames.contains(field.name) ? .string("(hidden)") : field.value, to: &json)
     }
 
-    private static func append(_ value: Logger.MetadataValue, to line: inout [UInt8]) {
+    private static func append(_ value: Logger.MetadataValue, to json: inout JSONWriter) {
         switch value {
-        case .string(let text):
-            quote(text, to: &line)
-        case .stringConvertible(let value):
-            quote(value.description, to: &line)
+        case .string(let text): json.string(text)
+        case .stringConvertible(let value): json.string(value.description)
         case .array(let values):
-            line.append(UInt8(ascii: "["))
-            for (index, value) in values.prefix(LogLimits.fieldsMax).enumerated() {
-                if index > 0 { line.append(UInt8(ascii: ",")) }
-                append(value, to: &line)
-            }
-            line.append(UInt8(ascii: "]"))
+            json.array(of: values.prefix(LogLimits.fieldsMax)) { append($1, to: &$0) }
         case .dictionary(let members):
-            line.append(UInt8(ascii: "{"))
-            let sorted = members.sorted { $0.key < $1.key }.prefix(LogLimits.fieldsMax)
-            for (index, member) in sorted.enumerated() {
-                if index > 0 { line.append(UInt8(ascii: ",")) }
-                append((member.key, member.value), reserving: [], to: &line)
+            json.beginObject()
+            for member in members.sorted(by: { $0.key < $1.key }).prefix(LogLimits.fieldsMax) {
+                append((member.key, member.value), reserving: [], to: &json)
             }
-            line.append(UInt8(ascii: "}"))
-        }
-    }
-
-    private static func append(_ text: String, to line: inout [UInt8]) {
-        line.append(contentsOf: text.utf8)
-    }
-
-    /// Writes text in quotes, with JSON's escapes.
-    static func quote(_ text: String, to line: inout [UInt8]) {
-        line.append(UInt8(ascii: "\""))
-        escape(text, to: &line)
-        line.append(UInt8(ascii: "\""))
-    }
-
-    /// Appends text with JSON escapes, truncated to `LogLimits.textBytesMax` at a Unicode scalar boundary.
-    private static func escape(_ text: String, to line: inout [UInt8]) {
-        var text = text
-        text.withUTF8 { bytes in
-            var end = min(bytes.count, LogLimits.textBytesMax)
-            while end < bytes.count, UTF8.isContinuation(bytes[end]) { end -= 1 }
-            let kept = UnsafeBufferPointer(rebasing: bytes[..<end])
-            JSONText.escape(kept, style: .log) { line.append(contentsOf: $0) }
-            if end < bytes.count { append("…(cut)", to: &line) }
+            json.endObject()
         }
     }
 }

@@ -8,7 +8,7 @@ import Testing
 struct JSONTextTests {
     private func escaped(_ text: some Sequence<UInt8>, _ style: JSONText.Style) -> String {
         var bytes: [UInt8] = []
-        Array(text).withUnsafeBufferPointer { JSONText.escape($0, style: style) { bytes += $0 } }
+        Array(text).withUnsafeBufferPointer { JSONText.escape($0, style: style, to: &bytes) }
         return String(decoding: bytes, as: UTF8.self)
     }
 

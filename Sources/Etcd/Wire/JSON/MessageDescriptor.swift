@@ -38,8 +38,6 @@ package struct FieldDescriptor: Equatable, Sendable {
     package let isRepeated: Bool
     /// The name of the oneof that contains this field, if any.
     package let oneof: String?
-    /// The precomputed JSON prefix `"name":`.
-    package let label: [UInt8]
 
     /// The lowerCamelCase name, which is also accepted on input.
     package var camelName: String {
@@ -132,7 +130,7 @@ package struct DescriptorTable: Sendable {
         return FieldDescriptor(
             name: name, number: number, type: scalars[type] ?? resolveType(type),
             isRepeated: isRepeated,
-            oneof: names.count == 2 ? names[0] : nil, label: Array("\"\(name)\":".utf8))
+            oneof: names.count == 2 ? names[0] : nil)
     }
 
     private static let scalars: [String: FieldType] = [

@@ -10,6 +10,7 @@ package struct MessageToJSON {
     private let table: DescriptorTable
     private let message: MessageDescriptor
     private var object: OpenObject
+    private var json = JSONWriter()
     private var hasBegun = false
     /// The bytes received so far of an incomplete field.
     private var pending: [UInt8] = []
@@ -31,22 +32,25 @@ package struct MessageToJSON {
 
     /// Consumes the next chunk and writes the fields that are now complete.
     package mutating func add(_ bytes: [UInt8], to text: inout [UInt8]) throws(WireError) {
-        if !hasBegun {
-            hasBegun = true
-            text.append(UInt8(ascii: "{"))
-        }
+        // The writer borrows the caller's buffer, so that the output is not copied.
+        swap(&json.bytes, &text)
+        defer { swap(&json.bytes, &text) }
+        if !hasBegun { json.beginObject() }
+        hasBegun = true
         if pending.isEmpty { pending = bytes } else { pending += bytes }
         var end = 0
         while let next = Self.fieldEnd(pending, from: end) { end = next }
         let complete = end == pending.count ? pending : Array(pending[..<end])
         pending.removeFirst(end)
         var reader = ProtoReader(complete)
-        try write(&reader, message, &object, &text)
+        try write(&reader, message, &object, &json)
     }
 
     package mutating func finish(_ text: inout [UInt8]) throws(WireError) {
         guard pending.isEmpty else { throw .truncated(offset: 0) }
-        object.close(&text)
+        object.close(&json)
+        text += json.bytes
+        json.bytes = []
     }
 
     /// Returns the end offset of the field at `start`, or nil if the field is incomplete.
@@ -79,7 +83,7 @@ package struct MessageToJSON {
 
     private func write(
         _ reader: inout ProtoReader, _ message: MessageDescriptor, _ object: inout OpenObject,
-        _ text: inout [UInt8]
+        _ json: inout JSONWriter
     ) throws(WireError) {
         while let tag = try reader.nextField() {
             guard let index = message.fieldIndex(number: tag.number) else {
@@ -88,67 +92,65 @@ package struct MessageToJSON {
             }
             let field = message.fields[index]
             guard field.isRepeated, field.type.wireType == .varint else {
-                try write(&reader, tag, field, index, &object, &text)
+                try write(&reader, tag, field, index, &object, &json)
                 continue
             }
             var numbers: [Int32] = []
             try reader.int32s(tag, into: &numbers)
             for number in numbers {
-                try object.begin(field, index, &text)
-                scalar(UInt64(bitPattern: Int64(number)), field, &text)
+                try object.begin(field, index, &json)
+                scalar(UInt64(bitPattern: Int64(number)), field, &json)
             }
         }
     }
 
     private func write(
         _ reader: inout ProtoReader, _ tag: FieldTag, _ field: FieldDescriptor, _ index: Int,
-        _ object: inout OpenObject, _ text: inout [UInt8]
+        _ object: inout OpenObject, _ json: inout JSONWriter
     ) throws(WireError) {
         let keepsDefault = field.isRepeated || field.oneof != nil
         switch field.type {
         case .message(let inner):
-            try object.begin(field, index, &text)
+            try object.begin(field, index, &json)
             let descriptor = table.messages[inner]
             var child = OpenObject(fieldCount: descriptor.fields.count)
-            text.append(UInt8(ascii: "{"))
+            json.beginObject()
             try reader.nested(tag) { (reader) throws(WireError) in
-                try write(&reader, descriptor, &child, &text)
+                try write(&reader, descriptor, &child, &json)
             }
-            child.close(&text)
+            child.close(&json)
         case .bytes:
             let bytes = try reader.bytes(tag)
             guard keepsDefault || !bytes.isEmpty else { return }
-            try object.begin(field, index, &text)
-            text.append(UInt8(ascii: "\""))
-            bytes.withUnsafeBytes { Base64.encode($0, into: &text) }
-            text.append(UInt8(ascii: "\""))
+            try object.begin(field, index, &json)
+            json.plainString { text in bytes.withUnsafeBytes { Base64.encode($0, into: &text) } }
         case .string:
             let string = try reader.string(tag)
             guard keepsDefault || !string.isEmpty else { return }
-            try object.begin(field, index, &text)
-            JSONText.append(string, to: &text)
+            try object.begin(field, index, &json)
+            json.string(string)
         case .bool, .int32, .int64, .uint32, .uint64, .enumeration:
             let number = try reader.uint64(tag)
             guard keepsDefault || number != 0 else { return }
-            try object.begin(field, index, &text)
-            scalar(number, field, &text)
+            try object.begin(field, index, &json)
+            scalar(number, field, &json)
         }
     }
 
-    private func scalar(_ number: UInt64, _ field: FieldDescriptor, _ text: inout [UInt8]) {
+    private func scalar(_ number: UInt64, _ field: FieldDescriptor, _ json: inout JSONWriter) {
         switch field.type {
-        case .bool: text.append(contentsOf: (number == 0 ? "false" : "true").utf8)
-        case .int64: text.append(contentsOf: "\"\(Int64(bitPattern: number))\"".utf8)
-        case .uint64: text.append(contentsOf: "\"\(number)\"".utf8)
-        case .uint32: text.append(contentsOf: "\(UInt32(truncatingIfNeeded: number))".utf8)
+        case .bool: json.literal(number == 0 ? "false" : "true")
+        case .int64: json.plainString { $0 += "\(Int64(bitPattern: number))".utf8 }
+        case .uint64: json.plainString { $0 += "\(number)".utf8 }
+        case .uint32: json.literal("\(UInt32(truncatingIfNeeded: number))")
         case .enumeration(let index):
             let value = Int32(truncatingIfNeeded: number)
             let names = table.enums[index].names
             guard names.indices.contains(Int(value)) else {
-                return text.append(contentsOf: "\(value)".utf8)
+                return json.literal("\(value)")
             }
-            JSONText.append(names[Int(value)], to: &text)
-        default: text.append(contentsOf: "\(Int32(truncatingIfNeeded: number))".utf8)
+            json.string(names[Int(value)])
+        default: json.literal("\(Int32(truncatingIfNeeded: number))")
         }
     }
 }
@@ -158,32 +160,26 @@ private struct OpenObject {
     private var seen: [Bool]
     /// The index of the repeated field whose array is still open.
     private var openList: Int?
-    private var isEmpty = true
 
     package init(fieldCount: Int) {
         seen = Array(repeating: false, count: fieldCount)
     }
 
-    /// Writes the separator, field name and opening bracket that precede a value, as needed.
+    /// Writes the field name and opening bracket that precede a value, as needed.
     package mutating func begin(
-        _ field: FieldDescriptor, _ index: Int, _ text: inout [UInt8]
+        _ field: FieldDescriptor, _ index: Int, _ json: inout JSONWriter
     ) throws(WireError) {
-        if openList == index { return text.append(UInt8(ascii: ",")) }
+        if openList == index { return }
         guard !seen[index] else { throw .outOfOrder(field: UInt32(field.number)) }
         seen[index] = true
-        if openList != nil { text.append(UInt8(ascii: "]")) }
-        openList = nil
-        if !isEmpty { text.append(UInt8(ascii: ",")) }
-        isEmpty = false
-        text += field.label
-        if field.isRepeated {
-            openList = index
-            text.append(UInt8(ascii: "["))
-        }
+        if openList != nil { json.endArray() }
+        openList = field.isRepeated ? index : nil
+        json.key(field.name)
+        if field.isRepeated { json.beginArray() }
     }
 
-    package mutating func close(_ text: inout [UInt8]) {
-        if openList != nil { text.append(UInt8(ascii: "]")) }
-        text.append(UInt8(ascii: "}"))
+    package mutating func close(_ json: inout JSONWriter) {
+        if openList != nil { json.endArray() }
+        json.endObject()
     }
 }
