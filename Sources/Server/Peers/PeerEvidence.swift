@@ -53,7 +53,7 @@ final class PeerEvidence: Sendable {
         var refusal = BootstrapError.superseded(evidence, marker: marker)
         do throws(StorageError) {
             try directory.record(supersession)
-            if try directory.hasBegunMigration() { refusal = .diverged(evidence, marker: marker) }
+            if try directory.state() == .diverged { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
                 """
