@@ -50,7 +50,8 @@ package enum MemberDatabase {
             let folder = layout.folder
             // A copied database may come with `db.meta`, but not with `identity`.
             if Paths.resolved("\(folder)/db") == Paths.resolved(path),
-                InputFile.isFile("\(folder)/db.meta"), InputFile.isFile("\(folder)/identity")
+                InputFile.isFile("\(folder)/db.meta"),
+                InputFile.isFile("\(folder)/\(FileName.identity)")
             {
                 return folder
             }

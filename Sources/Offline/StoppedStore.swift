@@ -31,7 +31,8 @@ package final class StoppedStore {
         let folder = layout.hasStore ? layout.folder : path
         // Check before opening, so that no lock file is created in an unrelated directory.
         guard
-            ["\(folder)/identity", DataDirectory.marker(folder)].contains(where: InputFile.isFile),
+            ["\(folder)/\(FileName.identity)", DataDirectory.marker(folder)].contains(
+                where: InputFile.isFile),
             layout.hasStore
         else {
             throw .refused(

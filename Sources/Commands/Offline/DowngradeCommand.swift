@@ -30,7 +30,7 @@ enum DowngradeCommand {
             return Console.printLine("\(root) already has layout 1: nothing was changed")
         }
         guard
-            ["identity", "identity.moving"].contains(where: {
+            [FileName.identity, "identity.moving"].contains(where: {
                 InputFile.isFile("\(layout.newFolder)/\($0)")
             })
         else {

@@ -27,7 +27,7 @@ extension DataDirectory {
     }
 
     /// The file in which a migration records its state.
-    package var migrationPath: String { "\(path)/takeover" }
+    package var migrationPath: String { "\(path)/\(FileName.migration)" }
 
     /// Whether a migration has begun to build this store.
     package func hasBegunMigration() throws(StorageError) -> Bool { try has(migrationPath) }

@@ -36,7 +36,7 @@ package struct DataDirectory {
         let hasBegun: Bool
         do throws(DiskError) {
             try Self.make(path, disk)
-            lock = try disk.lock("\(path)/LOCK")
+            lock = try disk.lock("\(path)/\(FileName.lock)")
             isMarked = try disk.exists(Self.marker(path))
             hasIdentity = try disk.exists(Self.identity(path))
             hasBegun = try hasIdentity ? true : disk.exists("\(path)/db")
@@ -64,7 +64,7 @@ package struct DataDirectory {
         self.disk = disk
         try onDisk { () throws(DiskError) in try Self.make(path, disk) }
         guard try Self.isFree(path, disk) else { throw .occupied(directory: path) }
-        lock = try onDisk { () throws(DiskError) in try disk.lock("\(path)/LOCK") }
+        lock = try onDisk { () throws(DiskError) in try disk.lock("\(path)/\(FileName.lock)") }
         log = try LogDirectory(of: path, in: logFolder, hasBegun: false, disk: disk)
         do throws(DiskError) {
             let marker = try disk.open(Self.marker(path), create: true)
@@ -79,7 +79,7 @@ package struct DataDirectory {
     /// Deletes the identity file, the database and the log.
     package func removeStore() throws(StorageError) {
         do throws(DiskError) {
-            for name in ["identity", "identity.new", "db", "db.pages", "db.meta"] {
+            for name in [FileName.identity, "identity.new", "db", FileName.sideFile, "db.meta"] {
                 try disk.remove("\(path)/\(name)")
             }
             try log.clear()
@@ -103,10 +103,11 @@ package struct DataDirectory {
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
         // The files of an unfinished attempt may be discarded. But a store with an identity file is complete: it may be
         // an older store that was copied in beside the marker.
-        guard !names.contains(markerName) else { return !names.contains("identity") }
+        guard !names.contains(markerName) else { return !names.contains(FileName.identity) }
         // A server whose start was refused leaves a lock, an empty log, self-signed certificates and marker files.
         let harmless = [
-            "LOCK", "log", "log.new", "fixtures", newName, refusalName, forcedName, lostAndFound,
+            FileName.lock, "log", "log.new", "fixtures", newName, refusalName, forcedName,
+            lostAndFound,
         ]
         guard names.allSatisfy({ harmless.contains($0) }) else { return false }
         return try LogDirectory.isEmpty(of: path, disk)
@@ -157,7 +158,7 @@ package struct DataDirectory {
 
     package var logPath: String { log.path }
 
-    private static func identity(_ path: String) -> String { "\(path)/identity" }
+    private static func identity(_ path: String) -> String { "\(path)/\(FileName.identity)" }
 
     private var identityPath: String { Self.identity(path) }
 

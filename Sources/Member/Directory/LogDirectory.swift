@@ -22,7 +22,7 @@ package struct LogDirectory {
     package static let folderName = "martlet-log"
     package static let ownerName = "owner"
     /// The files in a log directory that are not part of the log.
-    private static let nonLogFileNames = ["LOCK", ownerName, "\(ownerName).new"]
+    private static let nonLogFileNames = [FileName.lock, ownerName, "\(ownerName).new"]
 
     private enum Finding {
         case inDataDirectory
@@ -118,7 +118,7 @@ package struct LogDirectory {
 
     private static func lock(_ path: String, _ disk: any Disk) throws(StorageError) -> any DiskLock
     {
-        try onDisk { () throws(DiskError) in try disk.lock("\(path)/LOCK") }
+        try onDisk { () throws(DiskError) in try disk.lock("\(path)/\(FileName.lock)") }
     }
 
     /// Writes a mark to the log and then to the data directory, so that the latter never points to an unmarked log.

@@ -204,7 +204,9 @@ extension DataLayout {
             guard try Paths.names(in: member).allSatisfy(own.contains) else { return false }
         }
         // A failed start leaves these names. Once the layout marker exists, other files are tolerated too.
-        let harmless = ["member", "LOCK", "fixtures", "identity.new", DataDirectory.lostAndFound]
+        let harmless = [
+            "member", FileName.lock, "fixtures", "identity.new", DataDirectory.lostAndFound,
+        ]
         for name in try Paths.names(in: root) where !marker.isCurrent && !harmless.contains(name) {
             guard name == "log", try PathKind("\(root)/log") == .directory,
                 try Paths.names(in: "\(root)/log").allSatisfy(harmless.contains)

@@ -25,10 +25,10 @@ package struct DataLayout {
     /// Whether DATA/member/martlet has files of a store.
     let hasNewStore: Bool
 
-    static let storeSuffix = "member/martlet"
+    static let storeSuffix = "member/\(FileName.store)"
     /// Files that show that a folder has a store, possibly incomplete.
     private static let storeFileNames = [
-        "db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED",
+        "db.meta", FileName.migration, "REFUSED", "SUPERSEDED", "UNFINISHED",
     ]
 
     /// Inspects a directory, which need not exist.
@@ -38,12 +38,12 @@ package struct DataLayout {
         let root = Self.root(of: DataDirectory.trimmed(path))
         self.root = root
         (marker, hasOldStore, hasNewStore) = try withDiskErrors(of: root) { () throws(DiskError) in
-            let marker = try LayoutMarker(reading: "\(root)/identity")
+            let marker = try LayoutMarker(reading: "\(root)/\(FileName.identity)")
             let store = "\(root)/\(Self.storeSuffix)"
             let mayBeOld = marker == .missing || marker == .unknown
             return (
                 marker, mayBeOld ? try Self.hasStore(root) : marker == .identity,
-                try Self.hasStore(store) || InputFile.isFile("\(store)/identity")
+                try Self.hasStore(store) || InputFile.isFile("\(store)/\(FileName.identity)")
             )
         }
         guard marker != .newer else {
@@ -58,7 +58,9 @@ package struct DataLayout {
         for suffix in [storeSuffix, "member"] where "/\(path)".hasSuffix("/\(suffix)") {
             let head = String(path.dropLast(suffix.count))
             let root = head.isEmpty ? "." : DataDirectory.trimmed(head)
-            let files = ["\(root)/\(storeSuffix)/identity", "\(root)/member/snap"]
+            let files = [
+                "\(root)/\(storeSuffix)/\(FileName.identity)", "\(root)/member/\(FileName.snap)",
+            ]
             if files.allSatisfy(InputFile.isFile) { return root }
         }
         return path
@@ -83,15 +85,15 @@ package struct DataLayout {
             names.allSatisfy { InputFile.isFile("\(folder)/\($0)") }
         }
         func isStore(_ folder: String) -> Bool {
-            has("db.pages", in: folder) || has("identity", "LOCK", in: folder)
+            has(FileName.sideFile, in: folder) || has(FileName.identity, FileName.lock, in: folder)
         }
         let real = Paths.resolved(path) ?? Paths.resolved(DataDirectory.parent(of: path))
         return sequence(first: real ?? "/") { $0 == "/" ? nil : DataDirectory.parent(of: $0) }
             .reversed().first { folder in
                 isStore(folder) || isStore("\(folder)/\(storeSuffix)")
-                    || (has("snap", in: folder) && isStore("\(folder)/martlet"))
+                    || (has(FileName.snap, in: folder) && isStore("\(folder)/\(FileName.store)"))
                     || has("\(LogDirectory.folderName)/\(LogDirectory.ownerName)", in: folder)
-                    || has(LogDirectory.ownerName, "LOCK", in: folder)
+                    || has(LogDirectory.ownerName, FileName.lock, in: folder)
             }
     }
 
@@ -101,7 +103,7 @@ package struct DataLayout {
     }
 
     package var member: String { "\(root)/member" }
-    var markerPath: String { "\(root)/identity" }
+    var markerPath: String { "\(root)/\(FileName.identity)" }
     /// The store's folder in layout 2.
     package var newFolder: String { "\(root)/\(Self.storeSuffix)" }
     /// Where the store is now, or would be created.
@@ -139,7 +141,7 @@ package struct DataLayout {
         if Paths.resolved(member) == nil, Paths.isLink(member) { return true }
         guard let inode = marker.mountedIn, !isMemberMounted else { return false }
         return inode == Paths.inode(of: root) || marker.isMoving
-            || !(hasNewStore || InputFile.isDirectory("\(member)/snap"))
+            || !(hasNewStore || InputFile.isDirectory("\(member)/\(FileName.snap)"))
     }
 
     /// Whether `member` is the text file that replaced etcd's directory after a migration in layout 1.

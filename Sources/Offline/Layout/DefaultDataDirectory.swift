@@ -2,6 +2,7 @@
 // Belongs here: the choice between NAME.martlet and etcd's NAME.etcd. Never here: their contents.
 
 package import Settings
+internal import Storage
 
 package enum DefaultDataDirectory {
     /// The directory to use.
@@ -24,7 +25,7 @@ package enum DefaultDataDirectory {
             return isCalledEtcd && !InputFile.isDirectory(martletDefault)
                 ? etcdDefault : martletDefault
         }
-        let isEtcdData = InputFile.isDirectory("\(etcdDefault)/member/snap")
+        let isEtcdData = InputFile.isDirectory("\(etcdDefault)/member/\(FileName.snap)")
         return isForNewStore && isEtcdData ? martletDefault : etcdDefault
     }
 
@@ -45,7 +46,7 @@ package enum DefaultDataDirectory {
 
     private static func hasData(_ path: String) throws(CommandError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
-        let snap = "\(path)/member/snap"
+        let snap = "\(path)/member/\(FileName.snap)"
         let layout = try DataLayout(path)
         return layout.hasStore || layout.isUnmounted || InputFile.isDirectory(snap)
             || InputFile.isFile(snap)

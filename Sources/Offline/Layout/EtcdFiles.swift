@@ -18,7 +18,7 @@ package struct EtcdFiles {
         (self.layout, self.walDirectory) = (layout, walDirectory)
     }
 
-    var snap: String { "\(layout.member)/snap" }
+    var snap: String { "\(layout.member)/\(FileName.snap)" }
     var wal: String { "\(layout.member)/wal" }
     var database: String { "\(snap)/db" }
     /// Where a migration in layout 1 put etcd's `member`.
@@ -45,7 +45,7 @@ package struct EtcdFiles {
             try stateByNames(besideStore: besideStore)
         }
         if InputFile.isDirectory(snap), Paths.areOnDifferentMounts(snap, layout.member),
-            Paths.resolved(snap) == Paths.resolved(layout.member).map({ "\($0)/snap" })
+            Paths.resolved(snap) == Paths.resolved(layout.member).map({ "\($0)/\(FileName.snap)" })
         {
             throw .refused(
                 "\(snap) is a mount point, which cannot be moved aside: mount the volume at \(layout.member) or "
@@ -141,7 +141,7 @@ package struct EtcdFiles {
         let scratch = "\(layout.member).martlet-new"
         guard try layout.hasMigrationNote() else { return }
         try disk.createDirectory(scratch)
-        try disk.replace("\(scratch)/snap", with: try guardText())
+        try disk.replace("\(scratch)/\(FileName.snap)", with: try guardText())
         if disk.exchange(scratch, layout.member) {
             try disk.remove(scratch)
         } else {
@@ -153,7 +153,7 @@ package struct EtcdFiles {
 
     /// - Parameter member: the path of the `member` directory as it should appear in the command.
     private func rollbackCommand(in member: String) throws(DiskError) -> String? {
-        let snap = "\(member)/snap".shellWord
+        let snap = "\(member)/\(FileName.snap)".shellWord
         if let kept = try keptFolder() {
             let name = member + kept.dropFirst(layout.member.count)
             return "test -d \(name.shellWord) && rm \(snap) && mv \(name.shellWord) \(snap)"

@@ -16,7 +16,7 @@ package struct LayoutMove {
 
     /// The files that layout 1 keeps in DATA besides the identity, the database and the log.
     private static let smallNames = [
-        "takeover", "member.v2", "REFUSED", "REMOVED", "FORCED", "UNFINISHED", "NEW",
+        FileName.migration, "member.v2", "REFUSED", "REMOVED", "FORCED", "UNFINISHED", "NEW",
     ]
     private static let spareBytes: UInt64 = 16 << 20
     private static let copyBytes = 1 << 20
@@ -30,32 +30,33 @@ package struct LayoutMove {
     /// Moves the store from DATA to DATA/member/martlet; the marker says "moving" until the store is opened.
     func upgrade() throws(CommandError) {
         // Both files exist only if an older release was started on the partially moved folder.
-        guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
+        guard !["\(folder)/\(FileName.identity)", parkedIdentity].allSatisfy(InputFile.isFile)
+        else {
             throw .refused(
                 "another store was created in \(folder) while the one in \(root) was being moved there. Nothing was "
                     + "changed. Keep copies of both, and let the member rejoin, or restore a backup"
             )
         }
         try withDiskErrors(of: root) { () throws(DiskError) in
-            let oldLock = try disk.lock("\(root)/LOCK")
+            let oldLock = try disk.lock("\(root)/\(FileName.lock)")
             // Another process may have moved the store before this one got the lock.
             let marker = try LayoutMarker(reading: layout.markerPath)
             guard !marker.isCurrent else { return }
             if !marker.isMoving { try checkSpace() }
             try EtcdFiles(layout, walDirectory: "").replaceMigrationNote(on: disk)
             try DataDirectory.make(folder, disk)
-            let lock = try disk.lock("\(folder)/LOCK")
+            let lock = try disk.lock("\(folder)/\(FileName.lock)")
             defer { withExtendedLifetime((oldLock, lock)) {} }
             if !marker.isMoving { try begin(hasIdentity: marker == .identity) }
-            if try !Paths.exists("\(folder)/identity") { try moveForward() }
-            try disk.remove("\(root)/LOCK")
+            if try !Paths.exists("\(folder)/\(FileName.identity)") { try moveForward() }
+            try disk.remove("\(root)/\(FileName.lock)")
         }
     }
 
     /// Throws `full` before anything is moved if `member` is another mount that can't hold the store.
     private func checkSpace() throws(DiskError) {
         guard layout.isMemberMounted else { return }
-        var paths = ["db", "db.pages", "incoming/pages"].map { "\(root)/\($0)" }
+        var paths = ["db", FileName.sideFile, "incoming/pages"].map { "\(root)/\($0)" }
         paths += try Paths.names(in: "\(root)/log").map { "\(root)/log/\($0)" }
         let bytes = paths.reduce(0) { $0 + (Paths.status(ofFile: $1)?.byteCount ?? 0) }
         guard try disk.freeBytes(layout.member) < bytes + Self.spareBytes else { return }
@@ -79,7 +80,7 @@ package struct LayoutMove {
         let hasDatabase =
             hasIdentity || [root, folder].contains { InputFile.isFile("\($0)/db.meta") }
         let images = try disk.list(root).filter(MigrationFiles.isImage)
-        let database = hasDatabase ? ["db", "db.pages", "db.meta", "incoming"] : []
+        let database = hasDatabase ? ["db", FileName.sideFile, "db.meta", "incoming"] : []
         for name in database + images + Self.smallNames { try moveForward(name) }
         let log = "\(root)/log"
         let isOwnLog = try PathKind(log).isFile ? DataLayout.isLogMark(log) : true
@@ -87,7 +88,7 @@ package struct LayoutMove {
         try disk.syncDirectory(folder)
         try disk.syncDirectory(root)
         guard hasIdentity else { return }
-        try disk.rename(parkedIdentity, to: "\(folder)/identity")
+        try disk.rename(parkedIdentity, to: "\(folder)/\(FileName.identity)")
         try disk.syncDirectory(folder)
     }
 
@@ -109,15 +110,15 @@ package struct LayoutMove {
     /// Moves the store back to DATA.
     package func downgrade() throws(CommandError) {
         let locks = try withDiskErrors(of: root) { () throws(DiskError) in
-            (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
+            (try disk.lock("\(folder)/\(FileName.lock)"), try disk.lock("\(root)/\(FileName.lock)"))
         }
         defer { withExtendedLifetime(locks) {} }
         if !layout.marker.isMoving { try checkNamesAreFree() }
         try withDiskErrors(of: root) { () throws(DiskError) in
             try disk.replace(
                 layout.markerPath, with: LayoutMarker.moving(mountedIn: layout.mountedIn).text)
-            if try Paths.exists("\(folder)/identity") {
-                try disk.rename("\(folder)/identity", to: parkedIdentity)
+            if try Paths.exists("\(folder)/\(FileName.identity)") {
+                try disk.rename("\(folder)/\(FileName.identity)", to: parkedIdentity)
                 try disk.syncDirectory(folder)
             }
             for name in DataLayout.linkNames where try layout.isOwnLink(name) {
@@ -134,14 +135,14 @@ package struct LayoutMove {
             try disk.syncDirectory(root)
             try disk.rename(parkedIdentity, to: layout.markerPath)
             try disk.syncDirectory(root)
-            try disk.remove("\(folder)/LOCK")
+            try disk.remove("\(folder)/\(FileName.lock)")
             Paths.removeIfEmpty(folder)
         }
     }
 
     /// The files that a downgrade moves to DATA.
     private func storeNames() throws(DiskError) -> [String] {
-        try disk.list(folder).filter { $0 != "LOCK" && !$0.hasPrefix("identity") }
+        try disk.list(folder).filter { $0 != FileName.lock && !$0.hasPrefix(FileName.identity) }
     }
 
     /// Whether a name in the store only points to the file that an upgrade left in DATA.

@@ -46,8 +46,9 @@ extension DataLayout {
             "\(root) belonged to a Martlet member, but its store in \(newFolder) is missing. Nothing was changed. "
                 + "Put it back. If it is lost, empty \(root): \(Self.rejoinAdvice)"
         case .store(.migrating):
-            "\(folder)/takeover records a migration, but neither the member's identity nor etcd's files are there. "
-                + "Nothing was changed. Put them back. If they are lost, move \(storePath) away: \(Self.rejoinAdvice)"
+            "\(folder)/\(FileName.migration) records a migration, but neither the member's identity nor etcd's "
+                + "files are there. Nothing was changed. Put them back. If they are lost, move \(storePath) away: "
+                + Self.rejoinAdvice
         case .twoStores:
             "etcd has run in \(root), or its files were restored there, and Martlet has a store there too. Nothing "
                 + "was changed. To use Martlet's data, move \(member)/snap away. To use etcd's, on every member, "

@@ -22,7 +22,7 @@ package struct MigrationFiles: Sendable {
     private var disk: any Disk { directory.disk }
 
     private static let stateBytesMax: UInt64 = 4 << 20
-    private static let imagePrefix = "takeover-"
+    private static let imagePrefix = "\(FileName.migration)-"
 
     package init(_ directory: DataDirectory) {
         self.directory = directory

@@ -26,8 +26,8 @@ enum MigrationOrigin {
         case .etcd:
             """
             etcd has run in \(directory) since this member agreed to migrate to Martlet. Stop etcd on all members. \
-            To migrate etcd's current data, remove the files \(directory)/takeover* on every member, and start \
-            Martlet again
+            To migrate etcd's current data, remove the files \(directory)/\(FileName.migration)* on every \
+            member, and start Martlet again
             """
         case .k8sDqlite(let settings):
             """

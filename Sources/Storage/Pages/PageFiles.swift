@@ -13,7 +13,7 @@ struct PageFiles {
         self.disk = disk
         self.directory = directory
         database = try disk.open("\(directory)/db", create: true)
-        side = SideFile(file: try disk.open("\(directory)/db.pages", create: true))
+        side = SideFile(file: try disk.open("\(directory)/\(FileName.sideFile)", create: true))
         meta = MetaFile(file: try disk.open("\(directory)/db.meta", create: true))
     }
 

@@ -161,7 +161,8 @@ extension PageStore {
         guard databaseHash == batches.tip.databaseHash, databaseHash == intent.state.databaseHash
         else {
             throw .corrupt(
-                file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
+                file: FileName.sideFile, offset: 0,
+                reason: "checksums do not add up to the database's")
         }
         // Clear `isSuspect` (possibly torn) only on the intent's pages, which are now verified. Pages that the
         // checkpoint would have truncated keep the flag, which is harmless because the database no longer has them.

@@ -110,7 +110,7 @@ extension PageStore {
         guard let recovery else {
             guard sum == base.databaseHash else {
                 throw .corrupt(
-                    file: "\(files.directory)/db.pages", offset: 0,
+                    file: "\(files.directory)/\(FileName.sideFile)", offset: 0,
                     reason: "checksums do not add up to that of index \(base.index)")
             }
             try truncateExcess(databaseBytes: databaseBytes, size: size)

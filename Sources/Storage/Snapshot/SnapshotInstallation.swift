@@ -112,7 +112,7 @@ private struct SnapshotInstall {
         let files = try onDisk { () throws(DiskError) in
             (
                 try disk.open("\(directory)/db", create: true),
-                try disk.open("\(directory)/db.pages", create: true),
+                try disk.open("\(directory)/\(FileName.sideFile)", create: true),
                 try disk.open("\(directory)/db.meta", create: true),
                 try disk.open("\(SnapshotStaging.folder(directory))/pages", create: true)
             )

@@ -161,7 +161,7 @@ public final class SnapshotStaging {
         let files = try onDisk { () throws(DiskError) in
             (
                 try disk.open("\(directory)/db", create: true),
-                try disk.open("\(directory)/db.pages", create: true),
+                try disk.open("\(directory)/\(FileName.sideFile)", create: true),
                 try disk.freeBytes(directory)
             )
         }

@@ -62,7 +62,7 @@ struct SnapshotVerifier {
 
     private func openSide() throws(StorageError) -> SideFile {
         try onDisk { () throws(DiskError) in
-            SideFile(file: try disk.open("\(directory)/db.pages", create: true))
+            SideFile(file: try disk.open("\(directory)/\(FileName.sideFile)", create: true))
         }
     }
 }
