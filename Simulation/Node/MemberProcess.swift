@@ -240,7 +240,7 @@ final class MemberProcess: MemberHost {
     }
 
     func add(_ message: Message, stamp: SenderStamp, byteCount: Int) {
-        directory.note(message)
+        directory.noteParticipation(from: message)
         inbox.add(message, stamp: stamp, byteCount: byteCount)
     }
 

@@ -14,16 +14,16 @@ package struct KeyAccess {
 
     var isRoot: Bool { grant.isRoot }
 
-    package func read(_ bounds: KeyBounds) throws(EtcdError) {
+    package func checkRead(_ bounds: KeyBounds) throws(EtcdError) {
         guard grant.isRoot || grant.readable.covers(bounds) else { throw .permissionDenied }
     }
 
-    package func write(_ bounds: KeyBounds) throws(EtcdError) {
+    package func checkWrite(_ bounds: KeyBounds) throws(EtcdError) {
         guard grant.isRoot || grant.writable.covers(bounds) else { throw .permissionDenied }
     }
 
     package func check(_ request: RangeRequest) throws(EtcdError) {
-        try read(request.bounds)
+        try checkRead(request.bounds)
     }
 
     /// - Parameter checkLeaseKeys: throws unless the caller may write every key attached to the given lease.
@@ -32,23 +32,23 @@ package struct KeyAccess {
     ) throws(RequestFailure) {
         let bounds = KeyBounds(start: request.key, end: .single)
         try refusing { () throws(EtcdError) in
-            try write(bounds)
+            try checkWrite(bounds)
             // Returning the previous value reveals it, so that needs read permission too.
-            if request.prevKV { try read(bounds) }
+            if request.prevKV { try checkRead(bounds) }
         }
         // Revoking a lease deletes all its keys, so a caller may attach keys only to leases that it may revoke.
         if request.lease != 0, !grant.isRoot { try checkLeaseKeys(request.lease) }
     }
 
     package func check(_ request: DeleteRangeRequest) throws(EtcdError) {
-        try write(request.bounds)
-        if request.prevKV { try read(request.bounds) }
+        try checkWrite(request.bounds)
+        if request.prevKV { try checkRead(request.bounds) }
     }
 
     /// Checks a read-only transaction, whose operations are all range requests (Rules.md T4).
     package func checkReads(_ txn: TxnRequest) throws(EtcdError) {
         for compare in txn.compare {
-            try read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
+            try checkRead(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
         }
         for operation in txn.success + txn.failure {
             guard case .range(let request) = operation else { throw .permissionDenied }
@@ -62,7 +62,7 @@ package struct KeyAccess {
     ) throws(RequestFailure) {
         for compare in txn.compare {
             try refusing { () throws(EtcdError) in
-                try read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
+                try checkRead(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
             }
         }
         for operation in txn.success + txn.failure {

@@ -186,7 +186,7 @@ package final class PeerDirectory {
     /// Only messages that prove persisted state count: votes and append acknowledgments are sent after they are
     /// persisted, and a leader has persisted its own vote. This is called for every message, but returns at once when
     /// all voters have client URLs in the table.
-    package func note(_ message: Message) {
+    package func noteParticipation(from message: Message) {
         guard mayHaveUnpublishedVoter else { return }
         switch message.body {
         case .voteAnswer(granted: true), .append, .committed, .heartbeat: break

@@ -33,20 +33,20 @@ package struct DataDirectory {
         self.disk = disk
         let isMarked: Bool
         let hasIdentity: Bool
-        let hasBegun: Bool
+        let hasData: Bool
         do throws(DiskError) {
             try Self.make(path, disk)
             lock = try disk.lock("\(path)/\(FileName.lock)")
             isMarked = try disk.exists(Self.marker(path))
             hasIdentity = try disk.exists(Self.identity(path))
-            hasBegun = try hasIdentity ? true : disk.exists("\(path)/db")
+            hasData = try hasIdentity ? true : disk.exists("\(path)/db")
         } catch {
             throw .disk(error)
         }
         // A restore writes the identity file after all else is durable. If that file exists beside UNFINISHED, the
         // restore is complete and only the marker is left to remove.
         guard hasIdentity || !isMarked else { throw .unfinished(directory: path) }
-        log = try LogDirectory(of: path, in: logFolder, hasBegun: hasBegun, disk: disk)
+        log = try LogDirectory(of: path, walDirectory: logFolder, hasData: hasData, disk: disk)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(path) }
         if isMarked { try markFinished() }
     }
@@ -65,7 +65,7 @@ package struct DataDirectory {
         try onDisk { () throws(DiskError) in try Self.make(path, disk) }
         guard try Self.isFree(path, disk) else { throw .occupied(directory: path) }
         lock = try onDisk { () throws(DiskError) in try disk.lock("\(path)/\(FileName.lock)") }
-        log = try LogDirectory(of: path, in: logFolder, hasBegun: false, disk: disk)
+        log = try LogDirectory(of: path, walDirectory: logFolder, hasData: false, disk: disk)
         do throws(DiskError) {
             let marker = try disk.open(Self.marker(path), create: true)
             try marker.sync()

@@ -35,16 +35,16 @@ package struct LogDirectory {
     /// Finds the log of a data directory that the caller has locked, or chooses the location for a new log.
     ///
     /// - Parameters:
-    ///   - folder: the value of `--wal-dir`; nil to use the log's current location.
-    ///   - hasBegun: whether the data directory has an identity or a database.
+    ///   - walDirectory: the value of `--wal-dir`; nil to use the log's current location.
+    ///   - hasData: whether the data directory has an identity or a database.
     /// - Throws: `logDirectoryMismatch` if the log or the data is missing, or they do not match; no log is created.
     init(
-        of directory: String, in folder: String?, hasBegun: Bool, disk: any Disk
+        of directory: String, walDirectory: String?, hasData: Bool, disk: any Disk
     ) throws(StorageError) {
-        let wanted = folder.map { "\($0)/\(Self.folderName)" }
+        let wanted = walDirectory.map { "\($0)/\(Self.folderName)" }
         self.directory = directory
         self.disk = disk
-        switch try Self.find(directory, wanted, hasBegun, disk) {
+        switch try Self.find(directory, wanted, hasData, disk) {
         case .inDataDirectory:
             let defaultPath = Self.defaultPath(directory)
             try onDisk { () throws(DiskError) in try disk.createDirectory(defaultPath) }
@@ -65,25 +65,25 @@ package struct LogDirectory {
         _ directory: String, _ wanted: String?, _ hasData: Bool, _ disk: any Disk
     ) throws(StorageError) -> Finding {
         let defaultPath = defaultPath(directory)
-        let known = try LogMark.read(defaultPath, disk)
-        let old = known?.location ?? defaultPath
-        guard let target = wanted ?? known?.location else { return .inDataDirectory }
-        let hasBegun = try hasData ? true : holdsLog(old, disk)
-        if hasBegun, let known, known.location == target { return .separate(known) }
+        let pointer = try LogMark.read(defaultPath, disk)
+        let current = pointer?.location ?? defaultPath
+        guard let target = wanted ?? pointer?.location else { return .inDataDirectory }
+        let isInUse = try hasData ? true : holdsLog(current, disk)
+        if isInUse, let pointer, pointer.location == target { return .separate(pointer) }
         let hasDefaultPath = try onDisk { () throws(DiskError) in try disk.exists(defaultPath) }
         guard try holdsLog(target, disk) else {
-            guard hasBegun else { return .unmarked(target) }
+            guard isInUse else { return .unmarked(target) }
             guard hasDefaultPath else { throw LogMismatch.noLog(target, directory).error }
-            return known.map { .separate($0) } ?? .inDataDirectory
+            return pointer.map { .separate($0) } ?? .inDataDirectory
         }
         let owner = try LogMark.read("\(target)/\(ownerName)", disk)
         // An operator may have moved a separate log to `target`; then its mark still matches. A log that was moved out
         // of the data directory has no mark, and is accepted below.
-        if let known, let owner, owner.matches(with: known) {
-            return .separate(LogMark(marks: known.marks, location: target))
+        if let pointer, let owner, owner.matches(with: pointer) {
+            return .separate(LogMark(marks: pointer.marks, location: target))
         }
-        guard hasBegun else { throw LogMismatch.noData(target, directory).error }
-        guard !hasDefaultPath else { throw LogMismatch.twoLogs(old, target, directory).error }
+        guard isInUse else { throw LogMismatch.noData(target, directory).error }
+        guard !hasDefaultPath else { throw LogMismatch.twoLogs(current, target, directory).error }
         guard owner == nil else {
             throw LogMismatch.wrongPair(target, directory, used: owner?.location ?? "").error
         }

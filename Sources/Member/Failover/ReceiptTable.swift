@@ -9,7 +9,7 @@ internal import Raft
 ///
 /// An entry ID determines its receipts, so it does not matter who sent them or whether the entry commits.
 struct ReceiptTable {
-    private var lists: [EntryID: [UInt8]] = [:]
+    private var listByEntry: [EntryID: [UInt8]] = [:]
     private var oldestFirst = Deque<(entry: EntryID, expires: Tick)>()
     private(set) var byteCount = 0
 
@@ -18,7 +18,7 @@ struct ReceiptTable {
 
     /// Stores receipts until `expires`, evicting the oldest when the table exceeds `bytesMax`.
     mutating func add(_ receipts: EntryReceipts, until expires: Tick, bytesMax: Int) {
-        guard lists.updateValue(receipts.list, forKey: receipts.entry) == nil else { return }
+        guard listByEntry.updateValue(receipts.list, forKey: receipts.entry) == nil else { return }
         oldestFirst.append((receipts.entry, expires))
         byteCount += receipts.list.count + Self.overheadBytes
         while byteCount > bytesMax { removeOldest() }
@@ -29,13 +29,13 @@ struct ReceiptTable {
     }
 
     private mutating func removeOldest() {
-        let list = lists.removeValue(forKey: oldestFirst.removeFirst().entry)
+        let list = listByEntry.removeValue(forKey: oldestFirst.removeFirst().entry)
         byteCount -= (list?.count ?? 0) + Self.overheadBytes
     }
 
     /// The receipts of an entry; nil if this member never had them, or has them no longer.
     subscript(entry: EntryID) -> EntryReceipts? {
-        lists[entry].map { EntryReceipts(entry: entry, list: $0) }
+        listByEntry[entry].map { EntryReceipts(entry: entry, list: $0) }
     }
 
     /// The receipts to send with entries, as far as they fit into the same frame.

@@ -38,7 +38,7 @@ extension Replica {
             !saves.isFull, !isThrottled,
             let tip
         {
-            let isIsolated = isIsolating
+            let isIsolated = runsRequestsSingly
             let (chunk, byteCount) = takeBatchRequests(for: tip.executor)
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.logReserveBytes) else {
@@ -65,7 +65,7 @@ extension Replica {
             let executed = try runBatch(chunk, due, on: tip)
             let mustPause = pipeline.end(afterMilliseconds: output.turnMilliseconds.total - began)
             let wasHeavy = tip.executor.isBatchFull || byteCount >= capacity.budget.batchBytes
-            if wasHeavy, !isIsolating {
+            if wasHeavy, !runsRequestsSingly {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
@@ -92,7 +92,7 @@ extension Replica {
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
-        let countMax = isIsolating ? 1 : ReplicaLimits.requestsPerBatchMax
+        let countMax = runsRequestsSingly ? 1 : ReplicaLimits.requestsPerBatchMax
         let bytesMax = capacity.budget.batchBytes
         if pipeline.admitsOnlyLight(now: now) {
             // Light requests overtake those being retried one per batch, so they do not count toward `isolatedCount`.
@@ -115,7 +115,7 @@ extension Replica {
         return batch
     }
 
-    private var isIsolating: Bool { role.leadership?.isolatedCount ?? 0 > 0 }
+    private var runsRequestsSingly: Bool { role.leadership?.isolatedCount ?? 0 > 0 }
 
     /// Executes requests up to the batch's work limits, then the background work that is due; requeues the remainder.
     ///

@@ -1,6 +1,6 @@
 // Replica+Space.swift: whether this member can accept what a leader sends, and whether it makes progress.
 // Belongs here: a follower's log and memory limits. Never here: a leader's limits (Replica+Batch.swift), the effect on
-// clients (LeaderWatch.swift).
+// clients (LeaderRequirement.swift).
 
 internal import Raft
 internal import Storage

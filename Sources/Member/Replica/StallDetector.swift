@@ -1,6 +1,6 @@
 // StallDetector.swift: detects that a member has made no progress for too long.
 // Belongs here: the rule. Never here: the causes of a stall (FollowerState.swift, Repair.swift), the effect on clients
-// (LeaderWatch.swift).
+// (LeaderRequirement.swift).
 
 internal import Raft
 

@@ -75,12 +75,13 @@ extension Executor {
 
     private func checkWritableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
         guard !authRegistry.covers(id, access.grant) else { return }
-        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.write(bounds) }
+        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.checkWrite(bounds)
+        }
         if leases[id] != nil { authRegistry.note(access.grant, covering: id) }
     }
 
     private func checkReadableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
-        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.read(bounds) }
+        try checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.checkRead(bounds) }
     }
 
     /// Calls `check` for every key that is attached to a lease, and refuses the request at the first error.

@@ -30,7 +30,7 @@ package final class LeaseKeyCheck {
                 return true
             }
             do throws(EtcdError) {
-                try access.read(KeyBounds(start: Bytes(Array(keys.bytes(0))), end: .single))
+                try access.checkRead(KeyBounds(start: Bytes(Array(keys.bytes(0))), end: .single))
             } catch {
                 refusal = error
                 close()

@@ -114,13 +114,13 @@ struct EtcdApplier {
     /// Checks the keys of comparisons and top-level operations; nested transactions are not checked.
     private func checkAsOldest(_ txn: TxnRequest, _ authority: Principal) throws(EtcdError) {
         for compare in txn.compare {
-            try access(authority).read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
+            try access(authority).checkRead(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
         }
         for operation in txn.success + txn.failure {
             switch operation {
             case .range(let request): try access(authority).check(request)
             case .put(let request):
-                try access(authority).write(KeyBounds(start: request.key, end: .single))
+                try access(authority).checkWrite(KeyBounds(start: request.key, end: .single))
             case .deleteRange(let request): try access(authority).check(request)
             case .txn, .none: break
             }
@@ -132,7 +132,7 @@ struct EtcdApplier {
         ofLease id: Int64, _ authority: Principal
     ) throws(RequestFailure) {
         try executor.checkEachKey(ofLease: id) { (bounds) throws(EtcdError) in
-            try access(authority).write(bounds)
+            try access(authority).checkWrite(bounds)
         }
     }
 

@@ -61,7 +61,7 @@ final class Gateway {
             self.advanceLater(session)
         }
         call.traffic = calls.traffic
-        call.sent = { [calls] in calls.sent(method) }
+        call.sent = { [calls] in calls.countStreamMessage(of: method) }
         call.finished = { [calls, unowned call] code in calls.finished(call, method, code) }
         calls.start(call, method, metadata: metadata)
         if timeout != nil { setTimeout(session, nanoseconds: nanoseconds) }

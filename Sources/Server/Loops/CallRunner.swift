@@ -124,7 +124,7 @@ final class CallRunner {
     func endTurn() { router.checkInvariants() }
 
     /// Counts a stream message that was queued for the client.
-    func sent(_ method: Method) {
+    func countStreamMessage(of method: Method) {
         metrics.methods[method.rawValue].streamSent.increment()
     }
 

@@ -142,7 +142,7 @@ final class LoopRPCHandler: RPCHandler {
     }
 
     func sent(_ call: RPCCall) {
-        calls.sent(methods[call.methodIndex])
+        calls.countStreamMessage(of: methods[call.methodIndex])
     }
 
     func halfClosed(_ call: RPCCall) {

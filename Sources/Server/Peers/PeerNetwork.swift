@@ -422,7 +422,7 @@ extension PeerNetwork: PeerHandler {
                 message.from == connection.peer,
                 message.to.rawValue == identity.memberID
             else { throw .unknownKind(UInt64(PeerFrame.raft.rawValue)) }
-            directory.note(message)
+            directory.noteParticipation(from: message)
             reports.leaderChanges.received(message, now: MonotonicClock.now.milliseconds)
             inbox.add(message, stamp: fields.stamp, byteCount: bytes.count)
         case (.forward, .requests): try handleRequests(bytes, connection)

@@ -24,7 +24,7 @@ extension KVService {
     ///
     /// Only a leader removes rows, so the call fails with "no leader" if there is no leader for too long (Rules.md G9).
     func respondWhenRowsRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
-        leaderWatch.add(call)
+        leaderRequirement.add(call)
         pollRowRemoval(call, revision: revision, message)
     }
 

@@ -12,7 +12,7 @@ internal import Storage
 final class KVService {
     let context: LoopContext
     let replicaClient: ReplicaClient
-    let leaderWatch: LeaderWatch
+    let leaderRequirement: LeaderRequirement
     private let auth: LoopAuth
     private let reads: LongReads
     private let txns: ReadTxns
@@ -21,12 +21,12 @@ final class KVService {
     init(
         _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ reads: LongReads,
-        _ leaderWatch: LeaderWatch
+        _ leaderRequirement: LeaderRequirement
     ) {
         (self.context, self.replicaClient, self.auth, self.reads) = (
             context, replicaClient, auth, reads
         )
-        self.leaderWatch = leaderWatch
+        self.leaderRequirement = leaderRequirement
         txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer
     }

@@ -19,7 +19,7 @@ package final class RequestRouter {
     let logins: LoginService
     let users: AuthService
     private let queries: QueryService
-    private let leaderWatch: LeaderWatch
+    private let leaderRequirement: LeaderRequirement
     /// Calls whose token this member does not know yet.
     var waiting = WaitingCalls()
     private lazy var table = ServiceTable([
@@ -41,8 +41,8 @@ package final class RequestRouter {
         replicaClient = ReplicaClient(context, auth)
         pacer = ReadPacer(context, replicaClient)
         reads = LongReads(context, replicaClient, auth, pacer)
-        leaderWatch = LeaderWatch(context, replicaClient, hub)
-        keys = KVService(context, replicaClient, auth, reads, leaderWatch)
+        leaderRequirement = LeaderRequirement(context, replicaClient, hub)
+        keys = KVService(context, replicaClient, auth, reads, leaderRequirement)
         watches = WatchService(context, replicaClient, auth, hub)
         leases = LeaseService(context, replicaClient, auth, reads)
         logins = LoginService(context, replicaClient, auth)
@@ -64,7 +64,7 @@ package final class RequestRouter {
         reads.abandon()
         keys.abandon()
         logins.abandon()
-        leaderWatch.abandon()
+        leaderRequirement.abandon()
         waiting = WaitingCalls()
     }
 
@@ -75,10 +75,10 @@ package final class RequestRouter {
     /// - Parameter needsLeader: the client sent `hasleader: true` (Rules.md G9).
     package func start(_ call: any ServiceCall, _ method: Method, needsLeader: Bool = false) {
         if needsLeader {
-            guard leaderWatch.hasOrExpectsLeader(for: method) else {
+            guard leaderRequirement.hasOrExpectsLeader(for: method) else {
                 return call.finish(EtcdError.noLeader.status)
             }
-            if method.kind != .unary { leaderWatch.add(call) }
+            if method.kind != .unary { leaderRequirement.add(call) }
         }
         switch method {
         case .watch: call.work = .watch(WatchStream(call: call))
@@ -195,7 +195,7 @@ package final class RequestRouter {
         case .skipped(let revision): watches.reviewedHub().skipped(through: revision)
         case .subscribed(let revision): watches.reviewedHub().subscribed(at: revision)
         case .stalled:
-            leaderWatch.endWatches()
+            leaderRequirement.endWatches()
             v2.endAll()
         case .published: v2.published()
         case .response(let ticket, let bytes):

@@ -60,7 +60,7 @@ final class WatchService {
         #endif
         do throws(CallFailure) {
             try auth.authorize(call) { (access) throws(EtcdError) in
-                try access.read(request.range.bounds)
+                try access.checkRead(request.range.bounds)
             }
             return nil
         } catch {
@@ -94,7 +94,7 @@ final class WatchService {
             guard !watchers.isEmpty else { continue }
             do throws(CallFailure) {
                 try auth.authorize(stream.call) { (access) throws(EtcdError) in
-                    for watcher in watchers { try access.read(watcher.range.bounds) }
+                    for watcher in watchers { try access.checkRead(watcher.range.bounds) }
                 }
             } catch {
                 replicaClient.end(stream.call, Self.stalePermissions)

@@ -130,7 +130,7 @@ import Testing
         for (body, takesPart) in bodies {
             let directory = PeerDirectory(
                 rows, ownID: 1, isBootstrapping: true, status: SharedStatus())
-            directory.note(Self.message(from: 2, body))
+            directory.noteParticipation(from: Self.message(from: 2, body))
             #expect(try Self.isRefused(2, by: directory) == takesPart, "founding: \(body)")
             #expect(try !Self.isRefused(3, by: directory))
             directory.set(rows, removed: [])
@@ -146,7 +146,7 @@ import Testing
         let directory = PeerDirectory(
             rows, ownID: 1, isBootstrapping: false, status: SharedStatus())
         for id: UInt64 in 2...9 {
-            directory.note(Self.message(from: id, .voteAnswer(granted: true)))
+            directory.noteParticipation(from: Self.message(from: id, .voteAnswer(granted: true)))
         }
         #expect(try Self.isRefused(2, by: directory))
         #expect(directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity) == nil)
@@ -157,7 +157,7 @@ import Testing
             return row
         }
         directory.set(published, removed: [])
-        directory.note(Self.message(from: 3, .voteAnswer(granted: true)))
+        directory.noteParticipation(from: Self.message(from: 3, .voteAnswer(granted: true)))
         let response = directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity)
         #expect(response?.hasParticipated == false)
         #expect(try Self.isRefused(3, by: directory))

@@ -1,4 +1,4 @@
-// LeaderWatch.swift: fails calls that require a leader when there is none, or when this member is stalled.
+// LeaderRequirement.swift: fails calls that require a leader when there is none, or when this member is stalled.
 // Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
 // Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. Its watches end with
 // `EtcdError.stopped`, because Go's client then resumes them on another member, which it does not after "no leader".
@@ -7,7 +7,7 @@ internal import Etcd
 internal import Member
 
 /// Tracks the open calls of one event loop that require a leader; confined to that loop.
-final class LeaderWatch {
+final class LeaderRequirement {
     private let context: LoopContext
     private let replicaClient: ReplicaClient
     private let hub: WatchHub
