@@ -106,7 +106,7 @@ let package = Package(
         .target(
             name: "Transport",
             dependencies: [
-                "Calls", "COpenSSL", "CNGHTTP2", "CChecksum", "CZlib",
+                "Calls", "Formatting", "COpenSSL", "CNGHTTP2", "CChecksum", "CZlib",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

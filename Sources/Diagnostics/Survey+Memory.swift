@@ -2,6 +2,7 @@
 // Belongs here: these rules and their messages. Never here: the causes (ClientMemory.swift).
 
 internal import Calls
+internal import Formatting
 internal import Member
 
 extension Survey {
@@ -9,7 +10,7 @@ extension Survey {
 
     var refusedBatch: Finding? {
         let evidence = reporting.filter { $0.report.has(.refusesBatch) }.map { name, report in
-            "\(name) cannot hold it with a limit of \(report.memoryLimitBytes >> 20) MiB."
+            "\(name) cannot hold it with a limit of \(Units.mebibytes(report.memoryLimitBytes))."
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
@@ -25,7 +26,7 @@ extension Survey {
                     MemoryShortage.allCases.first { $0.name == cause }?.text
                     ?? "reports \"\(cause)\""
                 return
-                    "\(name) \(text) in the last minute, with a limit of \(report.memoryLimitBytes >> 20) MiB."
+                    "\(name) \(text) in the last minute, with a limit of \(Units.mebibytes(report.memoryLimitBytes))."
             }
         }
         guard !evidence.isEmpty else { return nil }
@@ -43,8 +44,8 @@ extension Survey {
                 forDatabaseBytes: Int(clamping: report.databaseBytes))
             guard report.memoryLimitBytes > 0, needed > report.memoryLimitBytes else { return nil }
             return
-                "\(name) has a limit of \(report.memoryLimitBytes >> 20) MiB, and its database needs "
-                + "\(needed >> 20 + 1) MiB."
+                "\(name) has a limit of \(Units.mebibytes(report.memoryLimitBytes)), and its database needs "
+                + "\(Units.mebibytes(needed + 1 << 20))."
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(

@@ -40,6 +40,9 @@ package enum Units {
         return "\(tenths / 10).\(tenths % 10) \(units[unit])"
     }
 
+    /// In whole MiB, rounded down.
+    package static func mebibytes(_ bytes: some BinaryInteger) -> String { "\(bytes >> 20) MiB" }
+
     package static func duration(microseconds: Int64) -> String {
         microseconds < 100 ? "<0.1 ms" : duration(seconds: Double(microseconds) / 1e6)
     }

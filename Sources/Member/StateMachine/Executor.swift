@@ -3,6 +3,7 @@
 // Source: Architecture.md, "The write path", 3; Rules.md G2-G4.
 
 internal import Etcd
+internal import Formatting
 package import Raft
 package import Storage
 
@@ -210,7 +211,7 @@ package final class Executor {
     func checkPageMemory() throws(StorageError) {
         guard writtenBytes() > batch.budget.batchPageBytes else { return }
         throw .tooLarge(
-            what: "a batch for the memory limit of \(batch.budget.limitBytes >> 20) MiB")
+            what: "a batch for the memory limit of \(Units.mebibytes(batch.budget.limitBytes))")
     }
 
     func turnEnded(after milliseconds: UInt64) {

@@ -2,6 +2,7 @@
 // Belongs here: driving NIO's parser, skipping interim responses. Never here: sockets, redirects (HTTPClient.swift).
 // Source: RFC 9110 section 15.2. NIO's parser runs only in a channel pipeline; an embedded one needs no thread.
 
+internal import Formatting
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
@@ -33,7 +34,8 @@ final class HTTPResponseReader {
     func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Response? {
         byteCount += bytes.count
         guard byteCount <= bytesMax else {
-            throw .protocolError(reason: "the HTTP response is larger than \(bytesMax >> 20) MiB")
+            throw .protocolError(
+                reason: "the HTTP response is larger than \(Units.mebibytes(bytesMax))")
         }
         var rest = bytes[...]
         while !rest.isEmpty {
