@@ -12,6 +12,7 @@ struct QueryJob {
     var statistics = MemberStatistics()
 }
 
+// `FieldMessage` has no maps, and would omit a `seconds` of 0, which then decodes as the default of 1.
 extension QueryJob {
     func encoded() -> [UInt8] {
         var writer = ProtoWriter()

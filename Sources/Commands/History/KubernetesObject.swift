@@ -154,7 +154,7 @@ struct KubernetesObject: Equatable {
     }
 }
 
-/// The length-delimited fields of a protobuf message.
+/// The length-delimited fields of a protobuf message; `FieldMessage` would reject other wire types, not skip them.
 private struct Fields {
     private var fields: [(number: UInt32, bytes: Bytes)] = []
 

@@ -44,6 +44,7 @@ package struct QueryPart: WireDecodable, Hashable {
 
     package static var empty: Self { Self() }
 
+    // `FieldMessage` would lose the order of values with different field numbers.
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch Int(field.number) {

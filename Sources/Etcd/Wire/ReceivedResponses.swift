@@ -40,7 +40,7 @@ package struct ReceivedLeaseGrantResponse: FieldMessage {
     }
 }
 
-package struct ReceivedTxnResponse: WireDecodable {
+package struct ReceivedTxnResponse: FieldMessage {
     package var header = ResponseHeader.empty
     package var succeeded = false
     package var operations: [Operation] = []
@@ -48,37 +48,30 @@ package struct ReceivedTxnResponse: WireDecodable {
     package static var empty: Self { Self() }
 
     /// The result of one operation; `kvs` is empty unless the operation was a range.
-    package struct Operation: WireDecodable {
+    package struct Operation: FieldMessage {
         package var kvs: [WireKeyValue] = []
 
         package static var empty: Self { Self() }
 
-        package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-            while let field = try reader.nextField() {
-                switch field.number {
-                case 1:
-                    var range = ReceivedRangeResponse()
-                    try reader.message(field, into: &range)
-                    kvs = range.kvs
-                default: try reader.skip(field)
-                }
-            }
+        package mutating func visit<Fields: FieldVisitor>(
+            _ fields: inout Fields
+        ) throws(Fields.Failure) {
+            // Decoded into a local, so that a repeated range replaces the previous one. Encoding omits `kvs`.
+            var range: ReceivedRangeResponse?
+            try fields.field(1, &range)
+            if let range { kvs = range.kvs }
         }
     }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 2: succeeded = try reader.bool(field)
-            case 3: try reader.messages(field, into: &operations)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(2, &succeeded)
+        try fields.field(3, &operations)
     }
 }
 
-package struct ReceivedWatchResponse: WireDecodable {
+package struct ReceivedWatchResponse: FieldMessage {
     package var header = ResponseHeader.empty
     package var isCanceled = false
     package var compactRevision: Int64 = 0
@@ -87,33 +80,27 @@ package struct ReceivedWatchResponse: WireDecodable {
 
     package static var empty: Self { Self() }
 
-    package struct Event: WireDecodable {
-        package var isDelete = false
+    package struct Event: FieldMessage {
+        private var type: Int32 = 0
         package var kv = WireKeyValue()
+        package var isDelete: Bool { type == EventType.delete.rawValue }
 
         package static var empty: Self { Self() }
 
-        package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-            while let field = try reader.nextField() {
-                switch field.number {
-                case 1: isDelete = try reader.int32(field) == EventType.delete.rawValue
-                case 2: try reader.message(field, into: &kv)
-                default: try reader.skip(field)
-                }
-            }
+        package mutating func visit<Fields: FieldVisitor>(
+            _ fields: inout Fields
+        ) throws(Fields.Failure) {
+            try fields.field(1, &type)
+            try fields.field(2, &kv)
         }
     }
 
-    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 4: isCanceled = try reader.bool(field)
-            case 5: compactRevision = try reader.int64(field)
-            case 6: cancelReason = try reader.string(field)
-            case 11: try reader.messages(field, into: &events)
-            default: try reader.skip(field)
-            }
-        }
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(4, &isCanceled)
+        try fields.field(5, &compactRevision)
+        try fields.field(6, &cancelReason)
+        try fields.field(11, &events)
     }
 }

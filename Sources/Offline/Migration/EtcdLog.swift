@@ -286,7 +286,7 @@ private struct EtcdLogSnapshot: FieldMessage {
 }
 
 /// A record of the log (walpb.Record).
-struct EtcdLogRecord: WireDecodable {
+struct EtcdLogRecord: FieldMessage {
     static let ownerType: Int64 = 1
     static let entryType: Int64 = 2
     static let stateType: Int64 = 3
@@ -294,20 +294,16 @@ struct EtcdLogRecord: WireDecodable {
     static let snapshotType: Int64 = 5
 
     var type: Int64 = 0
-    var checksum: UInt32 = 0
+    private var wideChecksum: UInt64 = 0
     var data = Bytes()
+    var checksum: UInt32 { UInt32(truncatingIfNeeded: wideChecksum) }
 
     static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: type = try reader.int64(field)
-            case 2: checksum = UInt32(truncatingIfNeeded: try reader.uint64(field))
-            case 3: data = try reader.bytes(field)
-            default: try reader.skip(field)
-            }
-        }
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &type)
+        try fields.field(2, &wideChecksum)
+        try fields.field(3, &data)
     }
 }
 

@@ -65,6 +65,7 @@ struct EtcdLoggedRequest: WireDecodable {
         }
     }
 
+    // `FieldMessage` would skip unknown fields, which must fail the migration.
     mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {

@@ -82,6 +82,7 @@ package struct EtcdV2Keys {
 
         static var empty: Self { Self() }
 
+        // `FieldMessage` allows only one wire type per field number.
         mutating func merge(from reader: inout ProtoReader) throws(WireError) {
             while let field = try reader.nextField() {
                 switch field.number {

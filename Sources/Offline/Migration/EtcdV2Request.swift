@@ -42,6 +42,7 @@ struct EtcdV2Request: WireDecodable, Equatable {
         }
     }
 
+    // `FieldMessage` cannot tell an absent `path` or `previousExists` from an empty or false one.
     mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {

@@ -33,6 +33,7 @@ package struct AuditedResponse: WireDecodable {
 
     package static var empty: Self { Self() }
 
+    // `FieldMessage` would reject the responses in which field 2 is not a varint.
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
