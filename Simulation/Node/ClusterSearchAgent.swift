@@ -115,7 +115,10 @@ final class ClusterSearchAgent {
 }
 
 extension World {
-    /// Whether a machine's disk holds a member's data; if not, starts a `ClusterSearchAgent` on it.
+    /// Whether a machine's disk holds a member's data.
+    ///
+    /// If it does, this loads the stored identity into `node`. If not, this starts a `ClusterSearchAgent` on the
+    /// machine, unless one is already running.
     func belongsToMember(_ node: SimulatedNode) -> Bool {
         guard node.searchAgent == nil else { return false }
         let number = 1 << 42 | UInt64(node.machine) << 32 | UInt64(node.searchCount)

@@ -83,7 +83,9 @@ final class EtcdClusterData {
         )
     }
 
-    /// Checks that the cluster bootstraps once, on pages that have all committed entries and that a quorum held.
+    /// Checks that the cluster bootstraps on only one set of pages.
+    ///
+    /// Those pages must include every entry that etcd committed, and a majority of the voters must have held them.
     func check(_ digest: String, _ pages: Pages, for etcdData: EtcdMemberData) {
         func fail(_ text: String) {
             world.fail("takeover", "the cluster was bootstrapped \(text)")
@@ -204,7 +206,8 @@ extension World {
         let etcdCluster = generator.clusterData(of: self)
         for node in nodes {
             let etcdData = generator.memberData(of: node.identity.memberID, at: node.machine)
-            // The cluster migrates without this member, whose operator is told to move the directory away.
+            // A member from another history is left out of the migration; its operator is told to move its data
+            // directory away.
             if etcdData.origin != .common { node.isRetired = true }
             node.peers = etcdData.rows
             // A member that knows of its removal does not start.

@@ -34,7 +34,7 @@ final class MemberLoop: LoopEnvironment {
     private let dependencies: LoopDependencies
     /// The account that the services and client connections charge their memory to.
     let memory: MemoryAccount
-    /// The connection that most clients share if memory is limited, so that their requests form bursts.
+    /// If memory is limited, most clients share this connection, so that their requests form bursts.
     let sharedConnection = ConnectionLoad()
 
     init(_ dependencies: LoopDependencies, index: Int) {

@@ -9,7 +9,9 @@ import Storage
 @testable import Settings
 
 extension MemberProcess {
-    /// Polls the other initial members until this member may vote; rejoins if they report that it lost its disk.
+    /// Polls the other initial members until this member may vote.
+    ///
+    /// If a response shows that this member has lost its disk, the member rejoins under a new identity.
     func confirmBootstrap() {
         var verdicts: [BootstrapVerdict] = []
         for row in node.initialMembers where row.id != node.identity.memberID {
@@ -56,9 +58,9 @@ extension MemberProcess {
         }
     }
 
-    /// Records that a peer's data supersedes this member's, and exits, as in PeerEvidence.swift.
+    /// Records that a peer's data supersedes this member's, and exits, as the server does in PeerEvidence.swift.
     ///
-    /// No scenario fault causes this, so it also fails the run as a false positive.
+    /// No fault of a scenario causes a real supersession, so the detection is a false positive and fails the run.
     func stop(for supersession: Supersession) {
         world.fail("supersession", "\(node.name) stops, because \(supersession)")
         do throws(StorageError) {

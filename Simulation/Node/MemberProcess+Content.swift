@@ -45,7 +45,8 @@ extension MemberProcess {
             guard count > 0 else { return true }
             let result = try store.pages.scrub(from: 1, count: count)
             checkpoints.repair(result.corruptPages)
-            // A postponed page failed its check, but a checkpoint may have changed it, so it is not known to be intact.
+            // A page is postponed if it failed its check but a checkpoint may have changed it in the file. Such a page
+            // is not known to be corrupt, but not known to be intact either.
             return result.corruptPages.isEmpty && result.postponedPages == 0
                 && replica.corruption == nil
         } catch {

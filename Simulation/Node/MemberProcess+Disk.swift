@@ -41,7 +41,8 @@ extension MemberProcess {
 
     /// Draws the latency of the next sync.
     ///
-    /// It is capped because a sync in progress outlasts the healing of the disk, and must not fail the liveness check.
+    /// The latency is capped because healing the disk does not shorten a sync in progress, and a very long sync would
+    /// fail the liveness check.
     private func drawSyncTime() -> UInt64 {
         let usual = node.disk.faults.syncMicroseconds
         let time = world.setup.hasConstantSyncTime ? usual : world.diskRandom.heavyTail(mean: usual)
@@ -186,7 +187,7 @@ extension MemberProcess {
         world.fail("stop", "\(node.name) waits for its log and never exits")
     }
 
-    /// The maximum number of checkpointer waits at shutdown, for its intent record or for disk space.
+    /// How often the checkpointer may wait during shutdown, either for its intent record to be saved or for disk space.
     private static let lastWaitsMax = 10
 
     private func sealLog() {

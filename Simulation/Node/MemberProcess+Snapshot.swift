@@ -10,7 +10,8 @@ final class SnapshotTransfer {
     /// The maximum number of concurrent outgoing transfers per process.
     private static let sendersMax = 2
     private static let chunkBytes = 16 << 10
-    /// Limits the search for more corrupt pages, in 64 KiB reads, in place of the real time limit.
+    /// The maximum number of 64 KiB reads in the search for more corrupt pages; a real server uses a time limit
+    /// instead.
     private static let searchReadsMax = 64
 
     private let source: MemberProcess
@@ -70,7 +71,7 @@ final class SnapshotTransfer {
         next()
     }
 
-    /// Runs a step on the source; returns nil on error, whose cause the target does not learn.
+    /// Runs a step on the source; an error is traced and becomes nil, because the target does not learn its cause.
     private func sending<Result>(_ body: () throws(StorageError) -> Result) -> Result? {
         do throws(StorageError) {
             return try body()

@@ -47,8 +47,10 @@ final class MemberProcess: MemberHost {
 
     private let inbox: ReplicaInbox
     private var isTurnScheduled = false
-    /// The deadline for a turn without input, and the time of the event that checks it; the check is usually earlier,
-    /// because each turn postpones the deadline.
+    /// When the replica needs its next turn even if no input arrives.
+    ///
+    /// A timer event checks this deadline at `nextWakeCheck`. That is usually earlier, because each turn postpones the
+    /// deadline without rescheduling the event.
     private var wake = Moment.never
     private var nextWakeCheck = Moment.never
     /// The disk's read count at the start of the last turn.
@@ -151,7 +153,7 @@ final class MemberProcess: MemberHost {
             world: world, node: node, identity: node.identity, status: status,
             pages: store.pages, seed: seed, auth: auth, memory: clientMemory)
         loops = (0..<settings.loopCount).map { MemberLoop(parts, index: $0) }
-        // Disarm a power loss that was meant for startup and did not trigger.
+        // `plan.willStart` may have armed a power loss for the startup. Startup is over, so disarm it.
         node.disk.operationsLeft = nil
         output.process = self
         checkpointHost.process = self
@@ -267,7 +269,7 @@ final class MemberProcess: MemberHost {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
         let world = world
-        // A tiny turn starts immediately, so it sees only the input that triggered it.
+        // If the buggify point fires, the turn starts immediately and sees only the input that triggered it.
         let isTiny = world.buggify.fires(.tinyTurn)
         let delay = isTiny ? 1 : world.processRandom.within(1...world.setup.turnMicroseconds)
         let moment = world.now.after(microseconds: delay + node.turnMicroseconds)
@@ -282,7 +284,9 @@ final class MemberProcess: MemberHost {
         member.turn(on: self)
     }
 
-    /// Charges the latency of a turn's disk reads to the next turn, because their number is known only afterward.
+    /// Delays the next turn by the latency of this turn's disk reads.
+    ///
+    /// The reading turn itself cannot be delayed, because the number of its reads is known only after it has run.
     private func waitForReads() {
         let time = UInt64(node.disk.reads - readsBefore) * node.disk.faults.readMicroseconds
         readsUntil = world.now.after(microseconds: min(time, Self.readMicrosecondsMax))

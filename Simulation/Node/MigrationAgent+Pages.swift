@@ -32,7 +32,7 @@ extension MigrationAgent {
         }
     }
 
-    /// Builds a new store's pages, with a marker unique to this process so that different builds are distinguishable.
+    /// Builds a new store's pages, which contain a marker unique to this process so that no two builds are equal.
     private func makePages() -> MigrationImage? {
         let disk = SimulatedDisk(random: random, counter: world.faults)
         do {
@@ -69,7 +69,9 @@ extension MigrationAgent {
 
     // MARK: completing the migration
 
-    /// Installs the agreed pages, if this machine has them, and restarts as a member of the new cluster.
+    /// Restarts the machine as a member of the new cluster.
+    ///
+    /// A machine that holds the agreed pages installs them first. Any other machine starts with an empty store.
     func begin(_ state: MigrationState) {
         guard let pages = etcdCluster.pages[state.finalDigest], let directory else { return }
         etcdCluster.check(state.finalDigest, pages, for: etcdData)

@@ -28,7 +28,7 @@ final class MigrationAgent {
     /// The crash rate during the fault phase; no crashes are injected afterward.
     private static let crashesPerThousandTurns: UInt64 = 8
 
-    /// - Parameter earlierStarts: the process count of an earlier migration, so that page markers stay unique.
+    /// - Parameter earlierStarts: how often an earlier migration started; keeps the marker in `makePages` unique.
     init(
         world: World, node: SimulatedNode, etcdCluster: EtcdClusterData, etcdData: EtcdMemberData,
         earlierStarts: Int = 0

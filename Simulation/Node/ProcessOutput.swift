@@ -67,7 +67,7 @@ final class ProcessOutput: ReplicaOutput {
 
     func repair(_ corruption: Corruption, from member: MemberID) -> Bool {
         #if SIMULATION
-            // This planted bug shows only in full snapshots, which page-level repair makes rare, so force one.
+            // This planted bug shows only in a full snapshot. Page-level repair rarely needs one, so force it.
             if StorageBug.planted == .snapshotNotProved {
                 return process?.fetchSnapshot(from: member.rawValue, corruption: .everything)
                     ?? false
@@ -76,7 +76,7 @@ final class ProcessOutput: ReplicaOutput {
         return process?.fetchSnapshot(from: member.rawValue, corruption: corruption) ?? false
     }
 
-    /// Traces when a running member loses leadership; `report` traces elections.
+    /// Adds a trace line when a running member loses leadership; `report` adds the line for an election that it wins.
     private func trackLeadership(of process: MemberProcess, _ event: ReplicaEvent) {
         switch event {
         case .becameLeader: isLeading = true

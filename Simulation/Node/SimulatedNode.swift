@@ -54,8 +54,9 @@ final class SimulatedNode {
     var refusal: StartRefusal?
     /// The number of `logWentBackwards` events that this machine's processes have reported.
     var regressionsSeen = 0
-    /// Whether the disk shows participation in the cluster; if not, an initial member waits for its peers'
-    /// confirmation.
+    /// Whether the disk shows that the member has taken part in the cluster.
+    ///
+    /// An initial member that has not must wait for its peers' confirmation before it votes.
     var hasParticipated = false
     /// Whether automatic restarts are disabled.
     var isHeldDown = false
@@ -89,7 +90,8 @@ final class SimulatedNode {
 
     /// Whether corruption of these files justifies a refusal to start.
     ///
-    /// Corrupt database pages are repaired from peers, unless a torn checkpoint makes them look like torn writes.
+    /// Corruption in any file but the database does. Corrupt database pages are repaired from peers instead, except
+    /// after an interrupted checkpoint, when recovery cannot tell them from torn writes.
     func mayRefuseToStart(_ corruptFiles: [String]) -> Bool {
         corruptFiles.contains { !$0.hasSuffix("/db") } || isFileTorn && !corruptFiles.isEmpty
     }

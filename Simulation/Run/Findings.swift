@@ -50,7 +50,7 @@ struct Findings {
     init(in folder: String) {
         path = "\(folder)/findings.txt"
         for line in (System.contents(path) ?? "").split(separator: "\n") {
-            // A run that traps appends its line without checking for duplicates.
+            // Skip duplicates: a run that traps appends its line without reading the file.
             guard let finding = Finding(line), !all.contains(where: finding.matches) else {
                 continue
             }

@@ -163,9 +163,10 @@ struct SeedSweep {
         return false
     }
 
-    /// Writes the files of a failing run and, without `--only` or `--no-minimise`, those of a minimized run.
+    /// Writes the trace and timeline of a failing run, then minimizes the run and writes those of the result too.
     ///
-    /// The full run's files come first, because a minimized run may trap where the full run only violated a rule.
+    /// `--only` and `--no-minimise` skip the minimization. The full run's files come first, because a variant that the
+    /// minimizer tries may trap and so end the process.
     private func report(_ run: Run) {
         writeFiles(of: run)
         guard !options.skipsMinimization, run.change == RunChange() else { return }
@@ -225,7 +226,7 @@ struct SeedSweep {
 
     /// Prepares the message that identifies the run if a signal kills the process; call it before each run.
     ///
-    /// Such a run leaves no other output, so the replay command in the message includes `--trace`.
+    /// A killed run writes no trace or timeline, so the replay command in the message includes `--trace`.
     private func begin(_ run: Run) {
         let trace = ["--trace", file(of: run, ending: "trace")]
         let replay = command(run, options.writesNoFiles ? [] : trace)

@@ -14,7 +14,7 @@ struct PictureRows {
     private(set) var arrivals: [(event: TraceEvent, row: Int)] = []
     /// The faults that had not ended when the displayed period begins.
     let bands: [FaultBand]
-    /// The number of top rows that show faults that began before the displayed period and were still active.
+    /// The number of rows at the top that show earlier faults, which were still active when the displayed period began.
     let earlierCount: Int
     /// The numbers of trace lines omitted before and after the displayed period.
     let olderCount: Int
@@ -25,7 +25,7 @@ struct PictureRows {
     /// The outcome of each message, by message number; for a duplicated message, the first outcome.
     private var outcomes: [UInt32: TraceKind] = [:]
 
-    /// The trace lines shown after a violation: enough for its consequences, but not the later healing phase.
+    /// The maximum number of lines shown after a violation: enough for its consequences, without the healing phase.
     private static let linesAfterMax = 300
 
     /// - Parameters:

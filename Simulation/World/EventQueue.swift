@@ -14,8 +14,8 @@ enum EventAction {
 
 /// Scheduled events, ordered by time.
 ///
-/// Most events are due soon and go into a separate small heap, so they avoid sifting past the many long timers, such as
-/// client timeouts.
+/// Most events are due soon. They go into a separate small heap, where they need not be sifted past the many long
+/// timers, such as client timeouts.
 final class EventQueue {
     /// Events due within this time of their insertion go into the `near` heap.
     private static let nearMicroseconds: UInt64 = 20_000

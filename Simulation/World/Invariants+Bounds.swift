@@ -21,8 +21,8 @@ extension Invariants {
     func checkMemory(_ process: MemberProcess) {
         guard let limits = world.setup.memoryLimits else { return }
         let (budget, clients) = (process.settings.memory, process.clientMemory)
-        // Each event loop may have started one watch step and one list step when memory ran out. A list step fills one
-        // part of the response and allocates the next.
+        // Usage may exceed the capacity, because each event loop may have started one watch step and one list step when
+        // memory ran out. A list step counts twice: it fills one part of the response and allocates the next.
         let excess =
             process.loops.count
             * (budget.watchStepBytes(loops: process.loops.count) + 2 * RangeLimits.partBytes)
@@ -32,7 +32,8 @@ extension Invariants {
                 "\(process.node.name) holds \(clients.usedBytes) bytes for clients, of \(clients.capacity)"
             )
         }
-        // A leader may have a batch in flight that it built before it learned this member's limit.
+        // Allow for one batch sized for the largest limit in the cluster, because the leader may have built a batch
+        // before it learned this member's limit.
         let batchBytes = MemoryBudget(limitBytes: Int(limits.upperBound)).batchPageBytes
         let versionBytes = process.store.pages.overlayBytes
         if versionBytes > budget.versionBytes + batchBytes / 4 * 5 {

@@ -34,7 +34,7 @@ extension Invariants {
     /// Checks that a new leader was elected by a quorum and has every entry committed in earlier terms.
     func checkElection(_ process: MemberProcess) {
         let node = process.replica.node
-        // The leader may have learned of a membership change in the turn in which it won.
+        // Accept a quorum of either membership: the leader may have learned of a change in the turn in which it won.
         let isElected = [
             records[process.node.machine].campaignMembership ?? node.membership, node.membership,
         ]

@@ -5,7 +5,7 @@
 @testable import Storage
 
 extension Invariants {
-    /// Checks that no member uses a format above 1 until every member has restarted with the new release.
+    /// Checks that no member uses a format above `.plain` until every member has restarted with the new release.
     func checkFormat(_ process: MemberProcess) {
         guard world.setup.isUpgraded, process.status.format > .plain else { return }
         for node in world.nodes where node.starts == 1 {

@@ -17,7 +17,7 @@ struct KnownEntries {
     /// Never iterated, because dictionary order would break determinism.
     private var entries: [EntryID: Known] = [:]
 
-    /// Records a log's entries after `start`; returns the first that had a different predecessor in another log.
+    /// Records a log's entries after `start`; returns the first entry whose predecessor was different in another log.
     ///
     /// Comparing the predecessors' terms suffices, because earlier entries were checked when they were recorded.
     mutating func record(_ node: RaftNode, after start: LogIndex) -> EntryID? {
@@ -41,7 +41,9 @@ struct KnownEntries {
 }
 
 extension Invariants {
-    /// Checks the entries appended since the last check; call it before updating the record's commit index.
+    /// Checks the entries appended since the last check.
+    ///
+    /// Call this before updating `Record.commit`, because it needs the commit index of the previous check.
     func checkLog(_ process: MemberProcess) {
         let machine = process.node.machine
         let previous = records[machine].end

@@ -11,7 +11,7 @@ import Storage
 
 /// Checks the invariants of all members; the first violation ends the run.
 final class Invariants {
-    /// The promises and the observed state of one member.
+    /// What one member has promised its peers (votes and acknowledgments), and its state at the previous check.
     ///
     /// A restart keeps `member`, `votes` and `acknowledged`, and resets all other fields.
     struct Record {
@@ -86,8 +86,9 @@ final class Invariants {
         records[machine].pages = 0
         let corruptFiles = process.node.disk.corruptFiles
         if !corruptFiles.contains(where: { $0.contains("/db") }) { checkFile(process) }
-        // Votes and acknowledgments are persisted only in the log, so skip a corrupt log. An initial member without
-        // data takes no part in Raft until its peers confirm it; its promises from before a disk loss stay on record.
+        // Skip a member whose log is corrupt, because votes and acknowledgments are persisted only there. Also skip an
+        // initial member without data: it takes no part in Raft until its peers confirm it. If that member lost its
+        // disk, its earlier votes and acknowledgments stay in `records` for later checks.
         guard !corruptFiles.contains(where: { $0.contains("/log/") }),
             !process.settings.isUnconfirmedInitialMember
         else { return }
@@ -263,7 +264,7 @@ final class Invariants {
         )
     }
 
-    /// Whether a voter acknowledged the leader's commit index; a voter that has since been replaced counts as yes.
+    /// Whether a voter acknowledged the leader's commit index; one that has since been replaced is assumed to have.
     private func has(_ voter: MemberID, _ leader: MemberProcess) -> Bool {
         let term = leader.replica.node.term.rawValue
         let commit = leader.replica.node.commit

@@ -51,7 +51,7 @@ extension World {
     func noteCompaction(by process: MemberProcess) {
         guard setup.historyMilliseconds != nil else { return }
         // Record the tip's compacted revision, because the leader may already refuse requests based on it. Record the
-        // published one too, because a turn with several batches shows only the last of the tip's values.
+        // published revision too: this runs once per turn, so it misses the tip's values between a turn's batches.
         let begun = process.replica.tip?.executor.compacted ?? 0
         let published = process.store.pages.committedState.header.compactedRevision
         for revision in [begun, published] where revision > 0 {

@@ -64,7 +64,7 @@ extension World {
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isServed }
         guard failure == nil else { return }
         guard isServed else { return failLiveness("no write succeeded", quorum) }
-        // A member that is far behind might never catch up while clients keep writing.
+        // Stop the clients before reading: a member that is far behind might never catch up while they keep writing.
         clients.stop()
         checkReadable(quorum)
     }
@@ -124,7 +124,8 @@ extension World {
             return nodes.filter { !$0.isRetired }.map(\.machine)
         }
         let voters = membership.voters.compactMap { machine(of: $0.rawValue) }
-        // An uncommitted change may be known only to machines that would be left faulty.
+        // The membership is disputed if a running member has a different one, or if it has changed since the bootstrap
+        // and a machine is down. An uncommitted change may then be known only to machines that would be left faulty.
         let initialMembers = Membership(
             voters: (0..<setup.members).map { MemberID(Self.initialMemberID($0)) })
         let isDisputed = nodes.contains { node in
@@ -149,8 +150,8 @@ extension World {
 
     /// Whether an initial member without data may still need confirmation from a machine that would be left faulty.
     ///
-    /// Such a member needs a response from all its peers while some of them cannot tell whether the cluster exists, and
-    /// from the leader once the cluster exists.
+    /// While some peers cannot tell whether the cluster exists, such a member needs a response from all of them. Once
+    /// the cluster exists, it needs a response from the leader.
     private var isBootstrapUndecided: Bool {
         let involved = nodes.filter { !$0.isRetired }
         let needsConfirmation = involved.contains {

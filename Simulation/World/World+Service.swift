@@ -35,8 +35,8 @@ extension World {
 
     /// Waits for leases to expire, then queries the TTL of every lease ever granted.
     ///
-    /// Leases without keys are observable only this way. One extra lease outlives the wait, to check that TTLs
-    /// decrease.
+    /// Only such a query shows whether a lease without keys has expired. One extra lease is granted that outlives the
+    /// wait, to check that the remaining TTL decreases.
     func checkLeaseExpiry(until end: Moment) {
         guard let node = votingNodes.first else { return run(until: end) }
         var long: Int64?
@@ -77,7 +77,7 @@ extension World {
         var end = now.after(microseconds: .seconds(5) + delayMax)
         repeat {
             let position = clients.watchPosition
-            // A lagging member ignores progress requests for a watch that is ahead of it, so clients retry (W15).
+            // Retry, because a lagging member ignores progress requests for a watch that is ahead of it (Rules.md W15).
             clients.requestProgress(reaching: finalRevision)
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
             // Under a tiny memory limit watches catch up slowly, so extend the deadline as long as they advance.
@@ -89,7 +89,7 @@ extension World {
         fail("service", "a watch on an idle cluster got no response to a progress request")
     }
 
-    /// Checks that watches that enabled periodic progress notifications receive them (W14).
+    /// Checks that every watch with `progress_notify` receives periodic progress notifications (Rules.md W14).
     func awaitProgressNotifications() {
         clients.expectProgressNotification()
         // Events in the first interval suppress its notification, so allow several intervals.

@@ -11,9 +11,9 @@
 extension World {
     /// The number of leaderless election timeouts after which streams that require a leader must be closed.
     ///
-    /// A member still accepts such streams during the first timeout. It checks for a leader once per timeout, and
-    /// closes the streams three timeouts after the first check that finds none. That makes five, and the sixth is a
-    /// margin.
+    /// A member still accepts such streams during the first timeout. It checks for a leader once per timeout, so a
+    /// second timeout may pass until a check finds none. It closes the streams three timeouts after that check. That
+    /// makes five, and the sixth is a margin.
     private static let leaderlessTimeoutsMax: UInt64 = 6
 
     /// Checks that a running process had a valid reason to close a watch stream.
@@ -35,7 +35,7 @@ extension World {
             "\(process.node.name) closed a watch stream without a valid reason: \(status)")
     }
 
-    /// Schedules a check that a member that lost its leader closes the streams that require one.
+    /// Schedules a check that a member, having lost its leader, closes the streams that require a leader.
     func awaitEnds(ofStreamsOn process: MemberProcess) {
         // Servers poll by their own clock, so a frozen clock can delay them arbitrarily.
         guard let leaderlessPeriod = process.status.leaderlessPeriod,

@@ -49,8 +49,8 @@ public final class World {
     public var clientRandom: RandomStream
     var faultRandom: RandomStream
     private(set) var nodes: [SimulatedNode] = []
-    // Created by `init`. Components refer to the world as `unowned(unsafe)`: they run only inside its `run`, so it
-    // outlives them, and reference counting would cost 10% of the run time.
+    // Created by `init`. These components refer to the world as `unowned(unsafe)`, because reference counting would
+    // cost 10% of the run time. That is safe: they run only inside `World.run`, while the world is alive.
     private(set) var network: Network! = nil
     private(set) var invariants: Invariants! = nil
     private(set) var plan: FaultPlan! = nil
@@ -119,7 +119,7 @@ public final class World {
         queue.add(at: max(moment, now), action)
     }
 
-    /// Whether the node is paused, in which case the caller must queue its input in `parked`.
+    /// Whether the node is paused, in which case the caller must queue the node's input in `node.parked`.
     ///
     /// If the pause is over, previously parked input runs first, to preserve the order of arrival.
     func isPaused(_ node: SimulatedNode) -> Bool {
@@ -173,7 +173,8 @@ public final class World {
     }
 
     private func wake(_ node: SimulatedNode, _ number: Int) {
-        // A timer that is not due must not be parked for a paused process.
+        // Check the timer before `run` can park the event, because `isWakeDue` recognizes its event by the current
+        // time.
         guard let process = node.running(number), process.isWakeDue() else { return }
         run(node, number) { $0.wakeUp() }
     }

@@ -33,9 +33,9 @@ struct WorldSetup {
     var unreadMicroseconds: UInt64 = 0
     /// SQLite's cache for the writer, beyond which it spills changed pages.
     var writerCacheBytes = 16 << 20
-    /// The bytes of large responses that an event loop may keep encoded; the remaining rows are read a second time.
+    /// How many bytes of large responses an event loop may keep encoded; rows beyond that are read again when sent.
     var partsEncodedBytesMax = RouterLimits().partsEncodedBytesMax
-    /// A multiplier on an event loop's queued event bytes, so that it falls back to reading the history sooner.
+    /// A multiplier on an event loop's queued event bytes, so that the loop falls back to reading the history sooner.
     var eventWeight = 1
     /// The TTL in seconds above which a lease's remaining time is persisted, and the interval for doing so.
     var leaseCheckpointTTLMin = ReplicaLimits.leaseCheckpointTTLMin
