@@ -1,6 +1,7 @@
 // LabCommand.swift: the lab's command, shared by `martlet-lab` and the simulator.
 // Belongs here: exit statuses. Never here: flags (Options.swift), trials (LabRun.swift). `martlet-lab` runs world
-// `core` itself and delegates world `server` to the simulator, so that it needs only Raft and Formatting.
+// `core` (bare Raft nodes) itself. It starts the simulator for world `server` (whole members), so that the lab depends
+// only on the modules Raft and Formatting.
 
 /// Runs one trial of a world.
 package typealias TrialRunner = (

@@ -46,7 +46,7 @@ extension LabRun {
         for trial in log.trials(&timelines[seriesIndex]) { table.add(trial, series: seriesIndex) }
     }
 
-    /// Lower latencies are not injected, because they are comparable to loopback latency.
+    /// The minimum latency that is injected; anything lower is comparable to the latency of loopback itself.
     private static let injectedLatencyMin = Span.milliseconds(1)
 
     private static func arguments(

@@ -106,7 +106,9 @@ struct LabRun {
             try System.read(timelinePath), experiment, into: &timelines, file: timelinePath)
     }
 
-    /// Throws if a saved series has the same labels but different settings; skips results that lack a saved experiment.
+    /// Throws if a series saved in `folder` has the labels of a current series but different settings.
+    ///
+    /// Nothing is checked if the folder has no copy of its experiment.
     private func checkSettings(in folder: String) throws(LabError) {
         let path = "\(folder)/\(Self.sourceName)"
         guard let text = System.contents(path), text != source else { return }

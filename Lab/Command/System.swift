@@ -131,7 +131,7 @@ package enum System {
 
     /// Returns the current commit of the Git checkout that contains this executable; `-` if unknown.
     ///
-    /// - Parameter path: a file whose checkout is used if the executable's is not found.
+    /// - Parameter path: a file whose checkout is used instead if none is found around the executable.
     static func commit(near path: String) -> String {
         ["/proc/self/exe", path].lazy.compactMap(commit(around:)).first ?? "-"
     }

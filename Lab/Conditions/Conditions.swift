@@ -43,7 +43,9 @@ package struct Conditions: Sendable, Equatable {
     var tail: Tail?
     var loss: Loss?
     var ramp: Ramp?
-    /// The first retransmission timeout; nil if only messages that a world marks as reliable are retransmitted.
+    /// The wait before a lost message is first retransmitted; it doubles after each further loss.
+    ///
+    /// If nil, only messages sent with `isReliable` are retransmitted (see `NetworkModel.delay`).
     var retransmit: Span?
     /// The path of a recorded trace as written in the experiment, and the trace once loaded.
     var tracePath: String?

@@ -55,6 +55,7 @@ struct LatencyTrace: Sendable, Equatable {
         times = samples.map { Int(($0.time - first).rounded()) }
         latencies = samples.map(\.latency)
         let span = times[times.count - 1]
+        // The last sample has no successor, so it holds for the mean interval between distinct times.
         length = span + max(1, span / zip(times, times.dropFirst()).count { $0 != $1 })
         spreadEqualTimes()
     }

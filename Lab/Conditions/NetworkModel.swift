@@ -54,7 +54,9 @@ package struct NetworkModel {
         return waited
     }
 
-    /// Simulates a probe sent with a heartbeat; the leader learns the round-trip time first, then the follower.
+    /// Simulates a round-trip probe that the leader sends with a heartbeat.
+    ///
+    /// The leader learns the result after one round trip, and the follower half a round trip later.
     ///
     /// - Parameters:
     ///   - model: nil if the series has no conditions that affect the network.

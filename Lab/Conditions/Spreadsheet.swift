@@ -11,7 +11,7 @@ enum Spreadsheet {
 
         subscript(column: Int) -> String { column < cells.count ? cells[column] : "" }
 
-        /// Whether the row begins with `#`, excluding spreadsheet errors such as `#DIV/0!` or `#N/A`.
+        /// Whether the row begins with `#` and its first cell is not a spreadsheet error such as `#DIV/0!` or `#N/A`.
         var isComment: Bool {
             let first = cells[0]
             let isError = first == first.uppercased() && first.dropFirst().first?.isLetter == true

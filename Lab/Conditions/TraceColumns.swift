@@ -103,7 +103,8 @@ struct TraceColumns {
                 throw LabError("\(file):\(row.line): \(error)")
             }
         }
-        // Spreadsheets store dates as day numbers, which would be misread as a very short trace in seconds.
+        // Spreadsheets store dates as day numbers (above 30,000 since 1982). Read as seconds, they would put the rows
+        // less than 1 ms apart, so reject such a trace.
         if time.unit == nil, let first = samples.first?.time, let last = samples.last?.time,
             first > 30_000e6, first != last, abs(last - first) < 1000 * Double(samples.count - 1)
         {

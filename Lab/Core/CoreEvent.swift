@@ -9,7 +9,7 @@ enum CoreEvent {
     case wake(Int)
     /// A Raft message arrives.
     case message(Message)
-    /// Member `at` learns that member `by` closed their connection.
+    /// Member `at` learns that member `by` closed the connection between the two.
     case closed(by: Int, at: Int)
     /// A member's disk write completes; ignored if the member has restarted since (`run` is its restart count).
     case written(Int, run: Int)

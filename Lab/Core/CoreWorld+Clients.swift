@@ -102,7 +102,7 @@ extension CoreWorld {
     mutating func handleRequest(_ client: Int, _ number: Int, at member: Int) {
         guard !clients[client].isWriter else { return propose(client, number, at: member) }
         let node = members[member].node
-        // A leader's commit index may be stale until it commits an entry of its own term (thesis §6.4).
+        // A leader's commit index may be stale until it commits an entry of its own term (Ongaro's thesis, §6.4).
         guard node.role == .leader, node.commit > .zero,
             node.entry(at: node.commit).id.term == node.term
         else {
@@ -134,7 +134,7 @@ extension CoreWorld {
         if isWaiting(client, number) { retry(client) }
     }
 
-    /// Encodes the proposal time as the entry's payload, so that the watch recognizes writes proposed after the fault.
+    /// Encodes the proposal time as a payload, so that `notifyWatcher` recognizes writes proposed after the fault.
     private static func payload(_ time: Int) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: time >> ($0 * 8)) }
     }

@@ -24,6 +24,7 @@ extension CoreWorld {
 
     mutating func endStall(_ member: Int) {
         scheduleStall(member)
+        // Stay paused if a `stop` fault is also pausing this member; `endFault` resumes it.
         if settings.fault.kind == .stop, faultedMembers.contains(member),
             let began = record.fault?.time,
             began <= now, now - began < settings.fault.duration?.microseconds ?? .max

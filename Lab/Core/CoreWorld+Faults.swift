@@ -15,7 +15,9 @@ extension CoreWorld {
         settings.clients == 0 ? 0 : 20 * settings.requestInterval.microseconds
     }
 
-    /// Draws the earliest time of the fault; `after heartbeat` and `at heartbeat` then wait for the next heartbeat.
+    /// Draws the earliest time of the fault.
+    ///
+    /// A fault with the timing `after heartbeat` or `at heartbeat` then also waits for the leader's next heartbeat.
     mutating func faultTime() -> Int { warmUp + randomHeartbeatOffset() }
 
     mutating func randomHeartbeatOffset() -> Int {
@@ -72,7 +74,8 @@ extension CoreWorld {
         for position in others.indices.dropFirst().reversed() {
             others.swapAt(position, Int(faultRandom.next(below: UInt64(position) + 1)))
         }
-        // Sort by log length, so that row 2 of a link matrix is the follower with the shortest log.
+        // Sort by log length, so that the row after the leader's in a `links` fault is the follower with the shortest
+        // log.
         if let lastSent { others.sort { lastSent[$0] < lastSent[$1] } }
         record.fault = CoreRecord.FaultStart(
             time: now, term: members[leader].node.term, leader: leader, others: others)

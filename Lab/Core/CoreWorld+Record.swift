@@ -20,12 +20,13 @@ struct CoreRecord {
         var member: Int
     }
 
-    /// The term of the first leader; later terms in the warm-up count as spurious.
+    /// The term of the first leader; each later term that begins during the warm-up counts as a spurious election.
     var firstTerm: Term?
     var heartbeats = 0
     /// The term changes and heartbeats counted during the warm-up.
     var warmUp: (terms: Int, heartbeats: Int)?
     var fault: FaultStart?
+    /// The times of the events that the `Column` cases of the same names measure, since the start of the trial.
     var noticed: Int?
     var led: Int?
     var committed: Int?

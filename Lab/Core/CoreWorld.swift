@@ -63,7 +63,7 @@ package struct CoreWorld {
             schedule(member)
             scheduleStall(member)
         }
-        // A random member campaigns first; the rest follow it before measurement begins.
+        // A random member campaigns at once, so that the cluster has a leader before measurement begins.
         deliver(Int(faultRandom.next(below: UInt64(members.count))), .campaign)
         events.add(at: faultTime(), .fault(.begin))
         startClients()

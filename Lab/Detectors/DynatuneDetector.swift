@@ -41,7 +41,8 @@ struct DynatuneDetector: FailureDetector {
     mutating func observe(_ event: DetectorEvent) {
         switch event {
         case .roundTrip(let member, let ticks): note(ticks, to: member)
-        // An election timeout also causes this event. Return to the configured values, in case latency has risen.
+        // This event also occurs when an election timeout fires. The cause may be that latency has outgrown the tuned
+        // timeout, so discard the measurements and return to the configured values.
         case .leaderChanged: links = []
         case .ticksPassed, .leaderHeard, .quorumHeard, .quorumNeverHeard: break
         }

@@ -7,8 +7,9 @@ import Raft
 
 /// Times out when the current heartbeat gap becomes improbable under a normal distribution fitted to recent gaps.
 ///
-/// The paper's phi is `-log10` of the probability of a longer gap, so a threshold on it is a timeout of the mean plus a
-/// fixed number of standard deviations. The paper has no elections: the jitter of half a timeout is ours.
+/// The paper's phi is `-log10` of the probability of a longer gap. A threshold on phi therefore equals a timeout of the
+/// mean gap plus a fixed number of standard deviations. The jitter of half a timeout is our addition, because the paper
+/// has no elections.
 struct PhiAccrualDetector: FailureDetector {
     private let fixed: Timeouts
     private let deviations: Double

@@ -20,7 +20,7 @@ package struct Expectation: Sendable, Equatable {
     package enum Value: Sendable, Equatable {
         /// A constant in the expectation's `unit`: microseconds, thousandths of a percent or a count.
         case number(Int)
-        /// The same statistic of the series that differs from this one only in these labels.
+        /// The same statistic of another series, which has these labels and otherwise those of the checked series.
         case series([Label])
         /// The prediction of `ClosedForm`, where one applies.
         case formula

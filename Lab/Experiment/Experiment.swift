@@ -4,7 +4,7 @@
 package struct Experiment: Sendable {
     /// The file name without `.txt`.
     package var name: String
-    /// The sweeps, in the order of the file; each has a column in trials.csv.
+    /// The names of the sweeps, the settings that vary between series, in file order; each has a column in trials.csv.
     package var sweeps: [String] = []
     package var series: [Series] = []
     /// Trials in each series unless the command line says otherwise.
@@ -60,7 +60,7 @@ package struct Experiment: Sendable {
     }
 }
 
-/// Trials under the same settings.
+/// Trials under the same settings, which are one combination of the sweeps' values.
 package struct Series: Sendable {
     /// One value for each sweep.
     package var labels: [Label]

@@ -1,7 +1,7 @@
 // Keyword.swift: the aliases of keywords in experiment files.
 // Belongs here: which old spelling means which documented one. Never here: what a keyword does (Settings.swift).
 //
-// Series labels and CSV files keep the spelling of the experiment file, so that its output never changes.
+// Series labels and CSV files keep the experiment file's spelling, so that an old experiment's output stays the same.
 
 /// Maps the old spellings of keywords to the documented ones.
 enum Keyword {

@@ -27,7 +27,7 @@ package struct Settings: Sendable, Equatable {
     package var timeout = Span.milliseconds(1000)
     /// The maximum random addition to the election timeout.
     package var jitter = Span.milliseconds(1000)
-    /// The fast-failover threshold for suspecting an unresponsive leader or quorum; nil to wait for the timeout.
+    /// How long a leader or quorum may be unresponsive before fast failover suspects it; nil to wait for `timeout`.
     package var detection: Span?
     /// A failure detector that replaces the built-in timeouts.
     package var detector: DetectorChoice?

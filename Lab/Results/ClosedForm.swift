@@ -1,6 +1,6 @@
 // ClosedForm.swift: an analytical model of leader failover, to validate trials against.
 // Belongs here: the model, and the settings to which it applies. Never here: trials.
-// Source: thesis §9.3 for split votes; the distributions of times follow from the same assumptions.
+// Source: Ongaro's thesis, §9.3, for split votes; the distributions of times follow from the same assumptions.
 
 /// The predicted distribution of the time to replace a failed leader.
 ///
@@ -50,7 +50,8 @@ package struct ClosedForm: Sendable {
         noticed = zip(won, split).map { $0 + $1 }
         var sum = won
         for _ in 0..<Self.roundsMax {
-            // Rival candidates time out, and so restart their timers, about half a one-way latency after the first.
+            // Rival candidates time out about half a one-way latency after the first candidate, and their timers for
+            // the next round start then.
             split = Self.shifted(split, by: latency / 2 / step)
             won = Self.sum(split, first.won)
             split = Self.sum(split, first.split)
@@ -64,7 +65,8 @@ package struct ClosedForm: Sendable {
 
     private static func milliseconds(_ span: Span) -> Double { Double(span.microseconds) / 1000 }
 
-    /// The probability that the first candidate misses a quorum, because too many others campaign before hearing of it.
+    /// The probability that the first candidate misses a quorum, because too many other followers campaign before its
+    /// vote request reaches them.
     ///
     /// - Parameters:
     ///   - votes: the votes that a candidate needs besides its own.

@@ -31,7 +31,9 @@ package enum Column: String, Sendable, CaseIterable {
     case keepalive
     /// The longest gap between write responses that any client saw.
     case gap
-    /// The share of time after the fault that writers spent in gaps over twice their longest gap before it.
+    /// The share of the time after the fault that writers spent in long gaps between responses.
+    ///
+    /// A gap is long if it exceeds twice that writer's longest gap before the fault.
     case unwritable
     /// Time until the last change of leadership.
     case settled

@@ -20,9 +20,9 @@ struct Estimate: Equatable {
 
     /// The rate of events that were counted in trials of equal length.
     ///
-    /// This is Byar's approximation of the Poisson interval. Elections come in clusters, so counts vary more than a
-    /// Poisson process's. The interval therefore treats `dispersion` (variance over mean) events as one, which widens
-    /// it by about the square root of that factor.
+    /// The interval is Byar's approximation for Poisson counts. But elections come in bursts, so their counts vary more
+    /// than Poisson counts do. To compensate, the count is divided by `dispersion` (variance over mean) and the bounds
+    /// are multiplied by it, which widens the interval by about the square root of `dispersion`.
     init(rateOf counts: [Double], hoursEach: Double) {
         let (mean, variance) = Self.moments(counts)
         let dispersion = mean > 0 ? max(1, variance / mean) : 1

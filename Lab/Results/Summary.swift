@@ -123,8 +123,8 @@ package struct Summary: Sendable {
 
     /// Returns the verdict on an expectation, and counts a miss.
     ///
-    /// A `within` miss is inconclusive if fewer trials ran than the experiment specifies, since small samples are
-    /// noisy.
+    /// Missing a `within` rule is inconclusive, and is not counted, if fewer trials ran than the experiment specifies,
+    /// because small samples are noisy.
     private mutating func verdict(
         on expectation: Expectation, _ isMet: Bool, _ seriesIndex: Int
     ) -> String {

@@ -54,8 +54,9 @@ final class ArchiveChecker: SimulatedClient {
         }
     }
 
-    /// Restores each base and replays the log up to the end of the next base, or to the end of the chain; returns the
-    /// last revision of the newest chain that has a base.
+    /// Restores each base and replays the log up to the end of the next base, or to the end of the base's chain.
+    ///
+    /// - Returns: the last revision of the newest chain that has a base; nil if there is none or a restore fails.
     private func replayAll() -> Int64? {
         do throws(ArchiveError) {
             var newest: Int64?

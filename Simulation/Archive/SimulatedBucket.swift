@@ -53,6 +53,7 @@ final class SimulatedBucket: ArchiveStore {
         guard hasFaults, random.chance(percent: 5) else {
             return folders[folder, default: [:]][name] = bytes
         }
+        // The caller sees a timeout, but the object is still stored later.
         world.schedule(after: random.within(1...UInt64.milliseconds(500))) { [self] in
             folders[folder, default: [:]][name] = bytes
         }

@@ -1,7 +1,10 @@
 // CandidateCalls.swift: the calls that may have created a revision that no response claims.
 // Belongs here: indexing those calls. Never here: trying them (RevisionReplay+Gaps.swift).
 
-/// Calls with unknown outcomes, and lease revocations, whose responses do not say whether they created a revision.
+/// The calls that may have created a revision without a response that says so.
+///
+/// These are writes with unknown outcomes, and acknowledged lease revocations. A revocation creates a revision only if
+/// the lease has keys, which its response does not show.
 struct CandidateCalls {
     /// History indexes of acknowledged revocations, by the revision in the response.
     private(set) var revokes: [Int64: [Int]] = [:]

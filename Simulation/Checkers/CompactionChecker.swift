@@ -144,8 +144,9 @@ package struct CompactionChecker {
         }
     }
 
-    /// The explicit revisions that a request reads at; given a response, only those of the branch taken, without nested
-    /// transactions.
+    /// The explicit revisions that a request reads at.
+    ///
+    /// Given a response, only the branch that was taken counts, and nested transactions are skipped.
     private static func historicalReads(_ request: Request, _ body: ResponseBody?) -> [Int64] {
         switch request {
         case .range(let read): read.revision > 0 ? [read.revision] : []

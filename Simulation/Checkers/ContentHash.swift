@@ -6,7 +6,7 @@
 struct ContentHash {
     private var remainder = UInt32.max
 
-    /// Starts the checksum with the name of etcd's bucket.
+    /// Starts the checksum with `key`, the name of the bbolt bucket in which etcd stores its revisions.
     init() { add(Array("key".utf8)) }
 
     var value: UInt32 { ~remainder }

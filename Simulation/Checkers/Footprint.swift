@@ -1,6 +1,7 @@
 // Footprint.swift: which keys a call may read or write.
 // Belongs here: sets of key numbers. Never here: the search that uses them (RevisionReplay+Gaps.swift).
-// Why: after a contradiction about some keys, the search needs to revisit only the guesses that involve those keys.
+// Why: the search guesses which call created each revision that no response claims. When the replay contradicts a
+// response, only the guesses that involve the same keys need to be revisited.
 
 /// A set of key numbers, stored as sorted, non-adjacent ranges.
 struct Footprint: Equatable {

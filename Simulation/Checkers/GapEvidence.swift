@@ -1,6 +1,6 @@
 // GapEvidence.swift: evidence about gaps, the revisions that no write response claims.
 // Belongs here: hints from responses and watch events. Never here: choosing a writer (RevisionReplay+Gaps.swift).
-// Why: some client observes almost every write whose response was lost, which leaves few candidates to search.
+// Why: even if a write's response is lost, some client almost always sees its effect, which leaves few candidates.
 
 /// The facts about gaps that follow from responses and watch events.
 struct GapEvidence {
@@ -160,7 +160,8 @@ struct GapEvidence {
 
     /// Classifies the span between each two observations of a key as changed or unchanged.
     ///
-    /// The version counts puts, so if known puts account for its whole increase, no unknown put occurred in the span.
+    /// Each put raises a key's version by one. If the known puts account for the whole increase, no unknown put
+    /// occurred in the span.
     private mutating func inferSpans(_ key: Int) {
         let creations = observedCounters[key].map {
             KeyCounters(create: $0.create, mod: $0.create, version: 1)

@@ -2,8 +2,8 @@
 // Belongs here: the checks. Never here: recording (Clients/UserClient.swift, Clients/AdminClient.swift).
 // Source: Rules.md A5-A8. A write is authorized at its position in the log, and a read on the state that it reads.
 //
-// Auth changes create no revision, but their responses carry the store's revision at their log position. Any response
-// with a higher revision is therefore ordered after the change, however close the two were in time.
+// An auth change creates no revision, but its response carries the store's revision at the change's log position. A
+// call that returns a higher revision is therefore ordered after the change, however close the two were in time.
 
 /// Checks a `GrantHistory` for wrongly allowed or denied requests.
 package struct GrantChecker {
@@ -15,7 +15,7 @@ package struct GrantChecker {
             + history.suspectLogins.compactMap { checker.check($0) }
     }
 
-    /// How long after a login its token must be accepted: half the token TTL of 300 s, to allow for clock error.
+    /// How long a token must be accepted after its login: half the token TTL of 300 s, to allow for clock error.
     private static let loginMicroseconds: UInt64 = 150_000_000
 
     private func check(_ login: GrantHistory.SuspectLogin) -> Violation? {
@@ -61,6 +61,7 @@ package struct GrantChecker {
         return nil
     }
 
+    /// Whether authentication may have been disabled in the state that served the call.
     private func mayBeUnchecked(_ use: GrantHistory.Use) -> Bool {
         history.authDisabledPeriods.contains { period in
             guard period.from <= use.ended else { return false }
@@ -74,7 +75,7 @@ package struct GrantChecker {
     ) -> Bool {
         if let began = grant.revokeBegan, began <= use.ended { return false }
         guard use.isLocal else { return grant.grantedAt.map { $0 < use.invoked } ?? false }
-        // A lagging member may not have applied the grant, unless its response shows a later revision.
+        // A lagging member may rightly deny the call, unless the denial shows a revision later than the grant's.
         guard let grantedRevision = grant.grantedRevision, let shown = use.refusedRevision else {
             return false
         }

@@ -99,7 +99,7 @@ package struct LeaseChecker {
         }
     }
 
-    /// The minimum TTL that simulated servers grant, in seconds (L1).
+    /// The minimum TTL that simulated servers grant, in seconds (Rules.md L1).
     private static let grantedSecondsMin: Int64 = 1
 
     /// Checks that a response reports the TTL that the lease was granted with.

@@ -1,7 +1,8 @@
 // LeaseTimeline.swift: bounds on each lease's lifetime, derived from the responses that clients received.
 // Belongs here: times of leases. Never here: their keys (ModelStore), verdicts (LeaseChecker).
 // Source: Rules.md L1, L3, L6, L7. A renewal occurs between request and response, but clients count the TTL from the
-// response. The checker does the same wherever it knows when the leader responded.
+// response. The checker therefore counts from when the leader responded, if it knows that time, and otherwise from the
+// request.
 
 /// The facts about clocks and leaders that are needed to check leases.
 package struct LeaseTerms: Hashable, Sendable {
@@ -18,8 +19,10 @@ package struct LeaseTerms: Hashable, Sendable {
 
     /// The maximum drift of a leader's clock, in parts per million.
     package var driftPerMillion: UInt64
-    /// How long a lease may outlive its TTL under one leader, in microseconds; covers the expiry check interval, the
-    /// revocation rate limit, and a new leader's extension (L6, L7).
+    /// How long a lease may outlive its TTL under one leader, in microseconds.
+    ///
+    /// This covers the interval between expiry checks, the rate limit on revocations, and the extension that a new
+    /// leader gives every lease (Rules.md L6, L7).
     package var lateMax: UInt64
     /// The periods with a leader; late expiry is checked only within them.
     package var leaderPeriods: [LeaderPeriod]
@@ -108,7 +111,9 @@ package struct LeaseTimeline: Sendable {
         lifetimes[id]?[position].mayLiveUntil = max(grants[position].mayLiveUntil, may)
     }
 
-    /// The earliest time at which the server can have responded to a call; a response describes no earlier state.
+    /// The earliest time at which the server can have responded to a call.
+    ///
+    /// The response must reflect the state at that time or later.
     package func earliestResponseTime(to operation: Operation) -> UInt64 {
         max(operation.invoked, terms.earliestResponseTimes[operation.number] ?? 0)
     }
@@ -156,8 +161,10 @@ package struct LeaseTimeline: Sendable {
         return grants[0].grantReturned < time
     }
 
-    /// The latest allowed expiry of a lease, counting its TTL from the last renewal or the leader's election and adding
-    /// `lateMax`; nil if unknown.
+    /// The latest allowed expiry of a lease that is observed at `time`; nil if unknown.
+    ///
+    /// The TTL counts from the last grant or renewal, or from the leader's election if that is later, and `lateMax` is
+    /// added.
     package func mustBeGone(_ lease: Int64, seenAt time: UInt64) -> UInt64? {
         if let since = uncertainSince[lease], since <= time { return nil }
         guard let last = (lifetimes[lease] ?? []).last(where: { $0.grantInvoked <= time }),

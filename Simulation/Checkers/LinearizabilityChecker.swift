@@ -62,7 +62,8 @@ package struct LinearizabilityChecker {
                 leaseTimeline: leaseTimeline,
                 trustsWatches: trustsWatches, allowsEarlyExpiry: allowsEarlyExpiry)
             if let reason = replay.run() {
-                // An abandoned search proves nothing, and the more lenient passes could blame the wrong component.
+                // If the first pass gave up, stop: that proves nothing about the history, and a more lenient pass could
+                // find an order that wrongly blames a watch or a lease.
                 if reasons.isEmpty, reason.rule == .undecided {
                     return Verdict(violations: [reason], linearization: nil)
                 }
@@ -77,7 +78,8 @@ package struct LinearizabilityChecker {
                     history: history, writers: replay.writers, store: replay.store,
                     knowledge: knowledge))
         }
-        // Prefer the second pass's reason, which relies on calls alone; if that search gave up, use the first pass's.
+        // Prefer the second pass's reason, because that pass ignores watches and so relies on calls alone. If it gave
+        // up or did not run, use the first pass's reason.
         let position = reasons.count > 1 && reasons[1].rule != .undecided ? 1 : 0
         return Verdict(violations: [reasons[position]], linearization: nil)
     }

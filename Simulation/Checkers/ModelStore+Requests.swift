@@ -109,7 +109,7 @@ extension ModelStore {
         return .range(RangeResult(found, count: count, more: more))
     }
 
-    /// Whether a condition holds before the transaction (T8, T10).
+    /// Whether a condition holds in the state before the transaction (Rules.md T8, T10).
     private func holds(_ compare: Compare) -> Bool {
         var isEmpty = true
         for key in keys.numbers(in: compare.span) {

@@ -25,7 +25,7 @@ package struct ModelStore: Sendable {
     package let keys: KeyTable
     /// The versions of each key, indexed by key number, oldest first.
     package private(set) var versions: [[Version]]
-    /// The newest finished revision; 1 for an empty store (G1).
+    /// The newest finished revision; 1 for an empty store (Rules.md G1).
     package private(set) var revision: Int64 = 1
     /// Every change of every revision, in order.
     private var journal: [Change] = []

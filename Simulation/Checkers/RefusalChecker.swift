@@ -11,7 +11,7 @@ package struct Shortage: Hashable, Sendable {
     package var ofSpace: UInt64?
     /// When a log on a full disk could no longer grow, after which any write may be rejected.
     package var ofLog: UInt64?
-    /// Members have small memory limits, so a response that cannot be streamed may be too large.
+    /// Whether members have small memory limits, in which case a response that cannot be streamed may be too large.
     package var ofMemory = false
 
     package init(ofSpace: UInt64? = nil, ofLog: UInt64? = nil) {
@@ -25,8 +25,9 @@ package struct RefusalChecker {
     private let shortage: Shortage
     /// Keys that a call with an unknown outcome or a lease expiry may have changed, and so may be absent at any time.
     private let uncertainKeys: Footprint
-    /// For each revision from 2 on, the earliest invocation among the writers of that and all later revisions; an
-    /// expiry counts as time 0.
+    /// For each revision from 2 on, the earliest time at which its writer or that of any later revision was invoked.
+    ///
+    /// A lease expiry has no invocation, and counts as time 0.
     private var earliest: [UInt64] = []
 
     package init(_ linearization: Linearization, shortage: Shortage = Shortage()) {
@@ -129,6 +130,7 @@ package struct RefusalChecker {
         }
     }
 
+    /// The keys that the request puts with `ignoreValue` or `ignoreLease`, and which must therefore exist.
     private static func preservedKeys(_ request: Request) -> [[UInt8]] {
         switch request {
         case .put(let put): put.ignoreValue || put.ignoreLease ? [put.key] : []

@@ -4,7 +4,7 @@
 // rejection of a borderline request.
 
 extension Request {
-    /// A transaction with at most this many comparisons and operations is never too large (T6).
+    /// A transaction with at most this many comparisons and operations is never too large (Rules.md T6).
     private static let stepsMax = 128
     /// The maximum TTL that a client may request.
     private static let leaseSecondsMax: Int64 = 9_000_000_000

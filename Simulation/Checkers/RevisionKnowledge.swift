@@ -1,6 +1,7 @@
 // RevisionKnowledge.swift: when each revision was first known to exist.
 // Belongs here: the times of response headers. Never here: the contents of revisions (ModelStore.swift).
-// Why: an observed revision is committed, which bounds both its creation time and the revisions of later calls.
+// Why: a revision that a client has seen is committed. It was created no later than that, and a linearizable call that
+// begins afterward must not return an older one.
 
 /// The bounds on revisions and times that follow from the response headers of a history.
 package struct RevisionKnowledge: Sendable {

@@ -43,8 +43,9 @@ extension RevisionReplay {
             if let call = guess.call { usedCalls.remove(call) }
             guess.call = nil
             guard guess.footprint.overlaps(keys) else { continue }
-            // If watches show the whole revision, all candidates have the same effect. Switching only frees the assumed
-            // call, which can explain a later revision but cannot correct a wrong response.
+            // If watches show all changes of the revision, every candidate has the same effect, so trying another
+            // cannot correct a wrong response. It helps only with an unexplained later revision, by freeing the call
+            // that this guess had assumed.
             if !isUnexplained, watches?.determines(guess.revision) == true { continue }
             guess.conflict.formUnion(keys)
             guesses.append(guess)
