@@ -1,7 +1,8 @@
 // RevisionReplay.swift: replays a history revision by revision, backtracking after a wrong guess.
 // Belongs here: the replay loop, comparing responses. Never here: guesses (RevisionReplay+Gaps.swift).
-// Why: the writer must be guessed only for a revision that no response claims. After a contradiction, the search jumps
-// back to the last guess that involves the conflicting keys (backjumping), skipping unrelated guesses.
+// Why: a response "claims" a revision if it shows that its call created that revision. A revision that no response
+// claims is a gap, and its writer must be guessed. After a contradiction, the search jumps back to the last guess that
+// involves the conflicting keys (backjumping), skipping unrelated guesses.
 
 /// The search for the cause of every revision, with the model store that results.
 struct RevisionReplay {
@@ -21,7 +22,7 @@ struct RevisionReplay {
     let owners: [Int?]
     let leaseTimeline: LeaseTimeline
     let evidence: GapEvidence
-    /// Evidence from watches; nil if this pass does not trust them or there are no gaps.
+    /// Evidence from watches; nil if `trustsWatches` was false or there are no gaps.
     let watches: WatchEvidence?
     /// Whether the search may assume that a lease expired early.
     let allowsEarlyExpiry: Bool
@@ -81,8 +82,9 @@ struct RevisionReplay {
         leasedKeys = Footprint(leased)
     }
 
-    /// Replays the whole history; returns nil on success, `undecided` if the search is abandoned, or else the
-    /// contradiction at the highest revision.
+    /// Replays the whole history; returns nil if every revision and response is explained.
+    ///
+    /// Otherwise returns `undecided` if the search was abandoned, or the contradiction at the highest revision reached.
     mutating func run() -> Violation? {
         let trialsMax = 20 * owners.count + 1_000_000
         var furthest: Contradiction?

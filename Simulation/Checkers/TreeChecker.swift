@@ -196,7 +196,7 @@ package struct TreeChecker {
 
     /// Checks that the order of indexes respects real time, and that each write's response equals its event.
     private mutating func checkOrder() {
-        // A read or an error is ordered just after the change whose index it reports.
+        // A change at index i gets position 2i. A read or an error that reports i comes just after it, at 2i + 1.
         let known = history.calls.compactMap { call -> (position: Int64, call: TreeHistory.Call)? in
             if case .read(isLocal: true) = call.request { return nil }
             switch call.outcome {

@@ -4,13 +4,13 @@
 package struct Violation: Hashable, Sendable, CustomStringConvertible {
     /// The guarantee that was violated; the raw value is its name in traces and ledgers.
     package enum Rule: String, Hashable, Sendable, CaseIterable {
-        /// An impossible header revision, either below 1 or higher than all calls together could create.
+        /// A header revision that is below 1, or higher than all calls together could have produced.
         case revisionRange = "revision-range"
-        /// Two writes with one revision (G2).
+        /// Two writes with one revision (Rules.md G2).
         case revisionTwice = "revision-twice"
-        /// A write that is ordered before a call that completed before the write began.
+        /// A write that is ordered before another call, although that call completed before the write began.
         case realTime = "real-time"
-        /// A linearizable response older than a revision that was known when the call began (G7).
+        /// A linearizable response older than a revision that was known when the call began (Rules.md G7).
         case stale
         /// A response that differs from the model's when revisions are replayed in order.
         case response = "answer"
@@ -20,14 +20,14 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case undecided
         /// A call that was rejected without a valid reason.
         case refusal
-        /// A read or compaction wrongly succeeded, or wrongly failed as compacted or as a future revision (R8, C1).
+        /// A "compacted" or "future revision" error that was wrongly returned or wrongly omitted (Rules.md R8, C1).
         case compaction
         case watchOrder = "watch-order"
         case watchDuplicate = "watch-duplicate"
         case watchMissing = "watch-missing"
         /// An event that never happened, or whose content is wrong.
         case watchWrong = "watch-wrong"
-        /// One revision split over several responses that are not fragments (W10).
+        /// One revision split over several responses that are not fragments (Rules.md W10).
         case watchAtomic = "watch-atomic"
         case watchFilter = "watch-filter"
         case watchPrevious = "watch-previous"
@@ -37,7 +37,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case watchResume = "watch-resume"
         case leaseEarly = "lease-early"
         case leaseLate = "lease-late"
-        /// The keys of one lease were deleted in several revisions (L2).
+        /// The keys of one lease were deleted in several revisions (Rules.md L2).
         case leaseTorn = "lease-torn"
         /// A lease was reported missing while it had to be alive.
         case leaseLost = "lease-lost"
@@ -45,7 +45,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case leaseDead = "lease-dead"
         /// A reported TTL differs from the requested one, or the remaining TTL is too high.
         case leaseTime = "lease-time"
-        /// A user was allowed without permission, or denied despite having it (A5-A8).
+        /// A user was allowed without permission, or denied despite having it (Rules.md A5-A8).
         case access
         /// An API v2 response, expiry or event contradicts etcd's v2 documentation.
         case tree

@@ -20,7 +20,7 @@ package struct WatchChecker {
         }
     }
 
-    /// The state of checking one watch across all its attempts.
+    /// The state of checking one watch across all its attempts (one attempt per create request).
     private struct Walk {
         let watch: Watch
         let linearization: Linearization
@@ -29,10 +29,11 @@ package struct WatchChecker {
         var violations: [Violation] = []
         /// Every matching event below this revision has arrived or been reported missing; 0 while unknown.
         var next: Int64 = 0
-        /// The start revision of the current attempt; 0 for "from now".
+        /// The start revision of the current attempt; 0 for a watch "from now", which starts at the current revision.
         var start: Int64 = 0
-        /// The earliest revision at which a watch "from now" may start; nil for any other watch, and after the first
-        /// event or progress notification.
+        /// The earliest revision at which a watch "from now" may start.
+        ///
+        /// Nil if the attempt has a start revision, or once an event or a progress notification has arrived.
         var floor: Int64?
         var lastRevision: Int64 = 0
         var progressed: Int64 = 0
@@ -124,15 +125,16 @@ package struct WatchChecker {
             held += events
             while let first = held.first {
                 let group = Array(held.prefix { $0.revision == first.revision })
-                // More of the newest revision may follow.
+                // After a fragment, hold back the last revision, because the next response may have more of its events.
                 guard !fragment || group.count < held.count else { return }
                 held.removeFirst(group.count)
                 process(group, of: first.revision, at: receipt.at)
             }
         }
 
-        /// Handles a stream that broke between the fragments of `revision`: earlier revisions must be complete, and the
-        /// next attempt must deliver `revision` again.
+        /// Handles a stream that broke between the fragments of `revision`.
+        ///
+        /// Earlier revisions must be complete, and the next attempt must deliver `revision` again.
         mutating func processPartial(of revision: Int64) {
             guard revision > next else { return }
             checkNoneMissing(through: revision - 1, .watchMissing, "before a part of \(revision)")

@@ -91,7 +91,7 @@ struct WatchEvidence {
         coverages = merged
     }
 
-    /// Whether all changes of a revision are known, so that every fitting candidate has the same effect.
+    /// Whether the watches show all changes of a revision, so that every writer that fits them has the same effect.
     func determines(_ revision: Int64) -> Bool {
         coverages.contains {
             $0.keys == 0..<keyCount && !$0.noPut && !$0.noDelete && $0.from <= revision

@@ -14,7 +14,7 @@ struct WriterIndex {
         }
     }
 
-    /// The history index of the call with an unknown outcome that puts each value; -1 if several calls put it.
+    /// For each value put by a call with an unknown outcome, that call's history index; -1 if the value is not unique.
     private var positions: [WrittenValue: Int] = [:]
     /// For each key, whether any put uses `ignoreValue`, which carries a value into a later revision.
     private var hasIgnoreValuePut: [Bool] = []

@@ -110,7 +110,8 @@ final class AdminClient: SimulatedClient {
     private func disable() {
         world.clients.grants.authDisabledPeriods.append((world.now.microseconds, nil, 0))
         change(.authDisable, []) { [self] applied in
-            // A lost attempt to disable may still arrive at any time, so leave authentication off.
+            // An earlier attempt with an unknown outcome could still turn authentication off at any later time, so do
+            // not enable it again.
             guard !applied.isRepeated else { return scheduleNext() }
             enable()
         }

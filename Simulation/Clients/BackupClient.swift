@@ -15,7 +15,7 @@ final class BackupClient: SimulatedClient {
     private var isStopped = false
     private(set) var isBusy = false
 
-    /// Backups are quick, but a stalled member would never finish one.
+    /// When to give up on a backup, because a stalled member would never finish it.
     private static let timeoutMicroseconds: UInt64 = .seconds(20)
 
     init(world: World, number: Int, workload: Workload) {
@@ -71,7 +71,7 @@ final class BackupClient: SimulatedClient {
     }
 }
 
-/// Computes the database hash of a backup in the same way as the store does for each committed state.
+/// Computes the database hash of a backup, for comparison with the hashes that the store keeps of its committed states.
 struct BackupChecksum {
     /// XOR of the hashes of all pages.
     private(set) var databaseHash: UInt64 = 0

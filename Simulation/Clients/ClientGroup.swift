@@ -18,7 +18,9 @@ public protocol SimulatedClient: AnyObject {
 
 /// The clients of one world.
 public final class ClientGroup {
-    /// The client number of the simulator's own operations, such as liveness probes, which `--only` never excludes.
+    /// The client number of the simulator's own operations, such as liveness probes.
+    ///
+    /// The flag `--only`, which restricts a run to some of its operations and faults, never excludes these.
     static let prober = 1000
     /// The delay before an operation that `--only` excludes is refused.
     ///
@@ -32,7 +34,7 @@ public final class ClientGroup {
     private var sweepAt = 256
     /// The clients' requests, responses and watch events.
     public internal(set) var history = History()
-    /// The values for `LeaseTerms.earliestResponseTimes`.
+    /// The earliest time at which the leader can have responded to each keepalive, by operation number, where known.
     private(set) var earliestResponseTimes: [Int: UInt64] = [:]
     var grants = GrantHistory()
     /// The history of API v2.
@@ -41,7 +43,7 @@ public final class ClientGroup {
     private var autoCompactions: [Int64] = []
     /// The number of operations that succeeded.
     private(set) var completedCount = 0
-    /// The number of operations begun, including those excluded from the run but not the prober's.
+    /// The number of operations begun, including those that `--only` excludes; those of `prober` do not count.
     private(set) var startedCount = 0
     /// The highest revision in a response to `run`; watch events do not count.
     public private(set) var newestRevision: Int64 = 0
@@ -100,7 +102,7 @@ public final class ClientGroup {
         links.begin(client)
     }
 
-    /// The client that holds and checks the bucket of the continuous backup; nil if the world has no such backup.
+    /// The client that holds and checks the archive (the continuous backup); nil if the world has no archive.
     var archive: ArchiveChecker? { clients.lazy.compactMap { $0 as? ArchiveChecker }.first }
 
     func stop() { clients.forEach { $0.stop() } }
@@ -244,7 +246,9 @@ public final class ClientGroup {
         run(client, machine, request, message: nil, timeout: timeout, token: nil, done)
     }
 
-    /// Sends and records a request, with an auth token or an encoded `message` that has fields that `Request` lacks.
+    /// Sends and records a request, optionally with an auth token.
+    ///
+    /// If given, `message` is sent instead of the encoded `request`, so that it can set fields that `Request` lacks.
     func run(
         _ client: Int, _ machine: Int, _ request: Request, message: [UInt8]? = nil, timeout: UInt64,
         token: String? = nil, _ done: @escaping (Operation.Outcome) -> Void

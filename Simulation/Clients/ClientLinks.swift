@@ -21,7 +21,7 @@ final class ClientLinks {
     }
 
     private unowned(unsafe) let world: World
-    /// Whether calls track their client, which client faults and memory-limit scenarios need.
+    /// Whether each call records which client made it; only client faults and scenarios with a memory limit need that.
     private let isEnabled: Bool
     /// The state of each client, in the order in which the clients were added.
     private var states: [ClientState] = []
@@ -130,6 +130,8 @@ final class ClientLinks {
         disturb(client, until: end)
     }
 
+    /// Records that a fault may delay the client's responses, for `isUndisturbed`.
+    ///
     /// - Parameter end: when the last delayed message is released, excluding normal latency.
     private func disturb(_ client: Int, until end: Moment) {
         states[client].disturbedUntil = max(

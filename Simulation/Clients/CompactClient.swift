@@ -8,7 +8,7 @@ final class CompactClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let number: Int
     private let workload: Workload
-    /// Chooses physical compactions and rewrites, without affecting the other clients' draws.
+    /// Decides on physical compactions and on `rewrite`; a separate stream, so that other clients' draws do not change.
     private var random: RandomStream
     private var isStopped = false
     private(set) var isBusy = false
@@ -32,7 +32,8 @@ final class CompactClient: SimulatedClient {
 
     /// Makes the leader rewrite stored values, by a format change or a defragmentation; the response is ignored.
     ///
-    /// A defragmentation replaces the delta bases whose own versions have been compacted.
+    /// A value may be stored as a delta against an earlier version of its key, the base. A defragmentation replaces the
+    /// bases that belong to compacted versions.
     private func rewrite() {
         let version = random.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
         let request = FormatRequest.with { $0.version = version }

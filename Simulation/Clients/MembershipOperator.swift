@@ -21,11 +21,11 @@ final class MembershipOperator {
     static func podName(_ machine: Int) -> String { "\(statefulSet)-\(machine)" }
     /// How long `martlet bootstrap` waits for the responses to its probes, and the pause before other requests retry.
     private static let roundMicroseconds: UInt64 = .milliseconds(500)
-    /// How long a terminating machine waits for its member to leave; it waits longer while `canLose` is false.
+    /// How long a terminating machine waits for its member to leave; it waits longer if the cluster cannot spare it.
     private static let timeoutMicroseconds: UInt64 = .seconds(20)
 
     unowned(unsafe) let world: World
-    /// The desired replica count; the machines with lower indexes should run.
+    /// The desired replica count; the machines `0..<desiredCount` should run.
     private(set) var desiredCount: Int
     /// The StatefulSet's version, which orders its replica counts.
     private var version: Int64 = 1
@@ -129,7 +129,7 @@ final class MembershipOperator {
         world.start(node)
     }
 
-    /// Declares the replica count again, because an abandoned earlier command may have arrived after the latest.
+    /// Declares the replica count again, because a delayed earlier request may have arrived after the latest one.
     func redeclareCount() { if isBootstrapped { declare {} } }
 
     /// Sends the replica count to the cluster, retrying until it is accepted.
@@ -200,8 +200,8 @@ final class MembershipOperator {
 
     /// Whether the cluster stays available and loses no data without `node`.
     ///
-    /// A learner can be lost only if there are at least two voters. It may be promoted at any time, and a cluster of
-    /// two voters has no quorum without it.
+    /// A learner can be lost only if there are at least two voters. With a single voter, the learner may be promoted at
+    /// any time, and the resulting cluster of two would have no quorum without it.
     private func canLose(_ node: SimulatedNode) -> Bool {
         guard let raft = world.clients.operators.leader?.process?.replica.node else { return false }
         let own = node.identity.member
@@ -233,7 +233,7 @@ final class MembershipOperator {
 
     // MARK: lost disks
 
-    /// Wipes the disk of any machine before the first vote, and afterward only of one that the cluster can spare.
+    /// Wipes a random machine's disk; once a member may have voted, does so only if the cluster can spare the machine.
     func loseDisk() {
         let running = world.nodes.prefix(desiredCount).filter {
             ($0.process != nil || $0.searchAgent != nil) && !$0.isRetired
@@ -254,7 +254,7 @@ final class MembershipOperator {
 
     // MARK: checks
 
-    /// Checks a member's rows of the member table for a second incarnation or an unjustified removal.
+    /// Checks that all members share one cluster incarnation, and that the replica count justifies each removal.
     func check(at rows: [MemberRow], by process: MemberProcess) {
         let own = process.status.incarnation
         if incarnation == 0 { incarnation = own }

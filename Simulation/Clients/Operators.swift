@@ -61,7 +61,7 @@ final class Operators {
         replaceLost()
     }
 
-    /// Whether no member's machine is lost or wiped; two such failures at once could destroy the quorum.
+    /// Whether every member still has its machine and disk; a second loss at the same time could destroy the quorum.
     func hasNoLostMember(_ raft: RaftNode) -> Bool {
         lost(raft) == nil && !world.nodes.contains(where: \.isWiped)
     }

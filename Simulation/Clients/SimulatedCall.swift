@@ -22,14 +22,14 @@ final class SimulatedCall: ServiceCall {
         return (owner ?? 0) % 8 == 0 ? ConnectionLoad() : loop?.sharedConnection
     }
     let credentials: Credentials
-    /// Whether the call must fail when the member has no leader (G9).
+    /// Whether the call must fail when the member has no leader (Rules.md G9).
     let needsLeader: Bool
     var bufferedBytes: Int { sentBytes * world.setup.bufferWeight }
     /// The bytes sent that the client has not read yet.
     private var sentBytes = 0
     /// Whether the server can still send on the call.
     private(set) var isOpen = true {
-        // Release the memory charge now, because a simulated client retains the call longer than a connection would.
+        // Release the memory charge now, because the simulator keeps a closed call longer than the server does.
         didSet { charge = nil }
     }
     var isListening: Bool { client != nil }
@@ -248,7 +248,7 @@ final class SimulatedCall: ServiceCall {
 
     func finish(_ status: RPCStatus) {
         guard isOpen else { return }
-        // Streams with a token are not checked, because an invalidated token can also cancel them.
+        // Streams with a token are not checked, because they can also end when the token becomes invalid.
         if method == .watch, credentials.token == nil, let process {
             world.checkEnd(ofStreamOn: process, needsLeader: needsLeader, status)
         }

@@ -1,6 +1,6 @@
 // TreeRecorder.swift: records changes to the API v2 tree and triggers key expiry on members.
 // Belongs here: the background work of API v2, and the record of changes. Never here: clients.
-// Members keep only the last thousand changes, and a run produces more.
+// Changes are recorded during the run, because members keep only the last thousand and a run produces more.
 
 import Storage
 

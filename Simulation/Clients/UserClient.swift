@@ -81,7 +81,7 @@ final class UserClient: SimulatedClient {
                 hasWrongPassword: hasWrongPassword))
     }
 
-    /// Discards a token that a member rejected, so that the client logs in again.
+    /// Discards a token that a member rejected, and unless `isLocal` records the rejection for `GrantChecker`.
     ///
     /// - Parameter isLocal: whether the member checked the token against its local state. A lagging member may not have
     ///   applied the login yet, so such a rejection is not suspect.

@@ -15,7 +15,7 @@ final class WatchClient: SimulatedClient {
         var next: Int64 = 0
         /// Whether the member has confirmed the watch and not canceled it since.
         var isCreated = false
-        /// Whether the watch requested periodic progress notifications (W14).
+        /// Whether the watch requested periodic progress notifications (Rules.md W14).
         var wantsProgressNotifications = false
         /// Whether a notification arrived on this stream since the last `expectProgressNotification`.
         var hasProgressNotification = false
@@ -35,7 +35,7 @@ final class WatchClient: SimulatedClient {
     private var isStopped = false
     /// Whether a progress request is outstanding.
     private(set) var awaitsProgress = false
-    /// A progress response below this revision belongs to an earlier request.
+    /// The revision that a progress response must reach to clear `awaitsProgress`.
     private var wantedProgress: Int64 = 0
 
     var isBusy: Bool { isStopped && !watches.allSatisfy(\.isCreated) }
@@ -44,7 +44,9 @@ final class WatchClient: SimulatedClient {
 
     private static let watchesMax = 3
 
-    /// Watches all keys, because a call with unknown outcome or a lease expiry may leave no other evidence.
+    /// Creates a client that watches all keys, to give the checkers evidence of every change.
+    ///
+    /// A lease expiry, or a call with an unknown outcome, may leave no other trace in the history.
     init(observing world: World, number: Int) {
         self.world = world
         self.number = number

@@ -201,7 +201,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         try countMutation(path)
         if random.chance(perMillion: faults.syncErrors) {
             counter.count(.syncError)
-            // The changes stay in the file system's journal, until a later sync or a power loss.
+            // The changes stay unsynced: a later sync can still persist them, and a power loss may drop them.
             throw .failed(path: path, operation: "fsync", code: EIO)
         }
         for change in unsynced where change.directory == path { change.apply(to: &durableNames) }

@@ -1,8 +1,8 @@
 // SimulatedFile.swift: a file's contents, both as reads see them and as they survive a power loss.
 // Belongs here: bytes, sectors, durability. Never here: names and faults (SimulatedDisk.swift).
 // Model: after a power loss, each unsynced sector has either its old or its new contents. Old contents are kept in an
-// undo list, so a sync is free and a power loss costs only the dirty sectors. As on Linux, a failed sync marks its
-// sectors clean: no later sync persists them unless they are written again.
+// undo list, so a sync copies nothing and a power loss restores only dirty sectors. A failed sync marks its sectors
+// clean, as Linux does: no later sync persists them unless they are written again.
 
 final class SimulatedInode {
     static let sectorBytes = 512

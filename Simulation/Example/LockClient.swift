@@ -8,7 +8,7 @@ import Simulation
 final class Lock {
     /// The moment from which a client counts its lease's TTL.
     enum LeaseStart {
-        /// When the request was sent; safe, because the lease outlives the client's estimate.
+        /// When the request was sent; safe, because the server starts the TTL later than the client does.
         case request
         /// When the response arrived; the classic bug, because the response may have been delayed.
         case response

@@ -4,8 +4,8 @@
 //
 // A fixed minority of machines is expendable and may lose any data. On the other machines only database pages may be
 // corrupted, each page on at most one machine. A few seeds ignore these limits at the end of the run
-// (`FaultPlan.corruptAllReplicas`). The fault `wipe`, and `lostdisk` under automatic membership, can also hit a machine
-// that is not expendable; they check the membership instead.
+// (`FaultPlan.corruptAllReplicas`). Two faults can also destroy the disk of a machine that is not expendable: `wipe`,
+// and `lostdisk` under automatic membership. They check the current membership for a remaining quorum instead.
 
 struct FaultAtlas {
     /// The minority of machines that may lose all their data.

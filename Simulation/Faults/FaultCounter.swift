@@ -20,7 +20,9 @@ public enum FaultKind: Int, CaseIterable, Sendable {
     /// The name used in reports.
     public var name: String { "\(self)" }
 
-    /// Whether the disk counts this kind per affected operation, because an enabled fault may never trigger.
+    /// Whether the disk counts this kind each time it affects an operation, instead of `FaultPlan` once at injection.
+    ///
+    /// Counting at injection would include faults that never hit an operation.
     var isCountedByDisk: Bool {
         switch self {
         case .readError, .writeError, .syncError, .diskFull, .misdirectedWrite: true

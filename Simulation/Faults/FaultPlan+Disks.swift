@@ -107,7 +107,7 @@ extension FaultPlan {
         world.end(node, .powerLost(.nothing))
         node.disk.wipe()
         node.isWiped = true
-        // Some operators restart with the original bootstrap command, which the peers must reject.
+        // Sometimes restart the member with its original bootstrap flags, an operator's mistake that peers must reject.
         let isKnown = leader.directory.members.contains {
             $0.id == node.identity.memberID && !$0.clientURLs.isEmpty
         }
@@ -132,8 +132,8 @@ extension FaultPlan {
     /// Whether pages on `node` may be corrupted, given the state of `other`.
     ///
     /// If the whole log is retained, one intact copy of each page suffices, however old, because replay updates it.
-    /// Otherwise only one non-expendable machine may be corrupt at a time, and none while a member is lost: two corrupt
-    /// members, one of them lagging, may need a full snapshot from a third.
+    /// Otherwise a lagging corrupt member may need a full snapshot from an intact one. Only one non-expendable machine
+    /// may then be corrupt at a time, and none while a member is lost.
     private func mayRot(_ node: SimulatedNode, beside other: SimulatedNode) -> Bool {
         if other === node || world.setup.logRetentionBytes >= Self.wholeLogBytes { return true }
         return !other.isRetired && !other.isWiped

@@ -1,5 +1,5 @@
-// FaultPlan+Permanent.swift: faults that persist while a healed quorum must serve requests.
-// Belongs here: injecting and healing them. Elsewhere: choosing the healed quorum (World+Phases.swift).
+// FaultPlan+Permanent.swift: faults that last while a healed quorum of the other machines must serve requests.
+// Belongs here: injecting and healing them. Elsewhere: choosing which machines are healed (World+Phases.swift).
 // A slow or half-partitioned member is a harder test than a dead one: it campaigns, leads and delays its peers.
 
 import Storage
@@ -24,7 +24,7 @@ extension FaultPlan {
             node.isHeldDown = true
             world.end(node, .killed)
         case .paused:
-            // First run events parked by an earlier pause: peers may be waiting for them without a timeout.
+            // First run the events that an earlier pause deferred: peers may be waiting for them without a timeout.
             world.resume(node)
             node.pausedUntil = .never
         case .cut:

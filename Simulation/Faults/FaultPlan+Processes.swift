@@ -62,7 +62,9 @@ extension FaultPlan {
         node.disk.operationsLeft = world.faultRandom.below(Self.startOperationsMax)
     }
 
-    /// Startup performs about ten disk mutations, and many more if it installs a snapshot.
+    /// The upper bound on the disk mutations that succeed before a power loss during startup.
+    ///
+    /// Startup performs about ten, and many more if it installs a snapshot.
     private static let startOperationsMax = 40
 
     /// Handles a power loss during startup, and restarts the machine shortly afterward.

@@ -322,8 +322,8 @@ final class FaultPlan {
 
     /// Called when a leader sends a non-final part of a batch; triggers an armed `split` fault.
     ///
-    /// Returns the time until which the leader's later Raft messages are dropped. The power fails only then, because an
-    /// immediate crash would drop the part in flight.
+    /// If the fault triggers, returns the time of the power loss; the caller drops the leader's further Raft messages
+    /// until then. The power loss is delayed, because an immediate crash would also drop the part in flight.
     func sentPart(_ node: SimulatedNode) -> Moment? {
         guard let duration = awaitsSplit, !isOver else { return nil }
         awaitsSplit = nil
@@ -334,7 +334,7 @@ final class FaultPlan {
         return end
     }
 
-    /// Called when a checkpoint starts, before the log has persisted its intent record.
+    /// Called when a checkpoint starts, before the log has persisted the intent record that lists the pages to write.
     ///
     /// Half of the time, an armed `checkpoint` fault stalls the log and cuts the power during the stall. This exposes a
     /// checkpoint that writes pages before its intent record is durable, because recovery cannot restore those pages.
@@ -354,7 +354,7 @@ final class FaultPlan {
         }
     }
 
-    /// The maximum delay of the power loss, in syncs: enough for a few steps of a checkpoint that starts too early.
+    /// The maximum delay of the power loss, in syncs; long enough for a checkpoint that skips its wait to write pages.
     private static let syncsBeforePowerLoss: UInt64 = 8
 
     /// Called when a checkpoint writes database pages; may trigger an armed `checkpoint` fault.

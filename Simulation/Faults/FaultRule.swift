@@ -17,7 +17,7 @@ enum FaultKeyword: String, CaseIterable {
     case clog
     /// Drops one kind of message in one direction of a link.
     case filter
-    /// Moves a machine away from its address in the member table, so that only connections it dials work.
+    /// Changes a machine's address without updating the member table, so that it can dial its peers but not be dialed.
     case relocate
     /// `crash` kills a process and `power` cuts its machine's power; the process then restarts.
     case crash

@@ -43,7 +43,8 @@ enum Swarm {
         setup.scrubbedPages = Int(random.within(1...16))
         setup.appendBytesMax = random.chance(percent: 50) ? 1 << 20 : Int(random.within(1...2000))
         drawExtras(scenario, &setup, seed: seed)
-        // A checkpoint's intent record takes nine bytes per changed page, and large values change thousands of pages.
+        // A checkpoint's intent record must fit in a quarter of a log segment. It takes nine bytes per changed page,
+        // and large values change thousands of pages.
         if scenario.workloads.contains(where: { $0.kind == .kv && $0["size"] > 4096 }) {
             setup.segmentBytes = 512 << 10
         }
@@ -103,17 +104,17 @@ enum Swarm {
         if setup.requiresResponses { setup.network.capacity = .max }
     }
 
-    /// Draws the sizes from which values are encoded and batches are split, often as low as a few bytes.
+    /// Draws the size thresholds for encoding values and for splitting batches, often as low as a few bytes.
     private static func drawEncoding(_ setup: inout WorldSetup) {
         var random = RandomStream(seed: setup.seed, .swarm, number: 9)
         if random.chance(percent: 75) { setup.encodedBytesMin = Int(random.within(1...12)) }
         if random.chance(percent: 30) { setup.partBytesMax = Int(random.within(1...500)) }
-        // This fault needs batches that take several messages.
+        // The fault `split` needs batches that take several messages.
         if setup.rules.contains(where: { $0.keyword == .split }), random.chance(percent: 50) {
             (setup.partBytesMax, setup.appendBytesMax) = (Int(random.within(1...500)), 1)
         }
-        // A snapshot has its values decoded, so with encoded values its pages would not match the store's hash, which
-        // `BackupClient` checks.
+        // Store values unencoded. A snapshot decodes them, which would change its pages, and `BackupClient` checks that
+        // the hash of those pages matches the store's.
         if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
             setup.encodedBytesMin = .max
         }
@@ -124,10 +125,10 @@ enum Swarm {
         var random = RandomStream(seed: setup.seed, .swarm, number: 10)
         if scenario.memory.upperBound > 0 { setup.memoryLimits = scenario.memory }
         setup.unreadMicroseconds = random.within(scenario.unread)
-        // Otherwise stream congestion would throttle watches before the memory limit does.
+        // Count unread bytes at their true size, or backpressure would throttle watches before the memory limit does.
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
-        // An event loop above `unreadBytesMax` pauses after each step of a watch, so with tiny steps catching up would
-        // take minutes. Keep a low `unreadBytesMax` apart from small steps, which a memory limit also causes.
+        // Never combine a low `unreadBytesMax` with small steps, whether drawn below or caused by a memory limit. An
+        // event loop above `unreadBytesMax` pauses after each step of a watch, so catching up would take minutes.
         if setup.memoryLimits != nil, setup.unreadMicroseconds == 0 {
             setup.watchLimits.unreadBytesMax = WatchLoopLimits().unreadBytesMax
         }
@@ -168,8 +169,10 @@ enum Swarm {
         return random.chance(perMillion: share)
     }
 
-    /// With disks slower than the election timeout, a write may wait for many elections of several syncs each: without
-    /// pre-vote, members often campaign again while earlier votes are still being persisted.
+    /// The extra time that the liveness check allows on slow disks, in syncs.
+    ///
+    /// If a sync takes longer than the election timeout, a write may wait for many elections of several syncs each.
+    /// Without pre-vote, members often campaign again while earlier votes are still being persisted.
     private static let syncsPerLivenessCheck: UInt64 = 300
 
     private static func drawSpace(_ scenario: Scenario, _ setup: inout WorldSetup) {

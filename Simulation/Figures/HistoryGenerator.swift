@@ -214,7 +214,7 @@ struct HistoryGenerator {
             }
         let relation = Compare.Relation.allCases[Int(draw(4))]
         var steps: [TxnStep] = []
-        // The branch with the put has no other write, because etcd rejects a second write of the same key (T5).
+        // The branch with the put has no other write, because etcd rejects two writes of one key (Rules.md T5).
         values += 1
         steps.append(.put(Put(item, Array("v\(values)".utf8), previous: draw(2) == 0)))
         steps.append(.range(RangeRead(span())))

@@ -1,6 +1,6 @@
 // GrantHistory.swift: permissions granted and revoked, and the requests that users made under them.
 // Belongs here: the record. Never here: checking it (Checkers/GrantChecker.swift).
-// Each permission covers distinct keys and is granted once, so at most one permission can allow a request.
+// Permissions cover disjoint key ranges and each is granted once, so at most one permission can allow a request.
 
 /// Permissions and their use; times as in `Operation`.
 package struct GrantHistory: Sendable {

@@ -10,7 +10,7 @@ public struct Operation: Hashable, Sendable {
         case answered(at: UInt64, Response)
         /// An error that guarantees the call had no effect, with its arrival time.
         case refused(at: UInt64, Refusal)
-        /// No response, or an error after which the call may have been or may still be applied (G20).
+        /// No response, or an error after which the call may have been or may still be applied (Rules.md G20).
         case unknown
     }
 
@@ -46,7 +46,7 @@ public struct Operation: Hashable, Sendable {
         return (time, response)
     }
 
-    /// False for serializable reads and for lease calls that the leader serves from memory (G7, L9).
+    /// False for serializable reads, and for lease calls that the leader serves from memory (Rules.md G7, L9).
     public var isLinearizable: Bool {
         switch request {
         case .range(let read): !read.serializable
@@ -58,7 +58,7 @@ public struct Operation: Hashable, Sendable {
 }
 
 extension Txn {
-    /// Whether the transaction contains only serializable reads (T4).
+    /// Whether the transaction contains only serializable reads (Rules.md T4).
     public var isSerializable: Bool {
         let steps = success + failure
         return !steps.isEmpty

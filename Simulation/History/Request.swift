@@ -125,7 +125,7 @@ public indirect enum TxnStep: Hashable, Sendable {
     case txn(Txn)
 }
 
-/// A transaction's comparison of a stored field (left side) with an operand (right side) (T8, T10).
+/// A transaction's comparison, with the stored field on the left and the operand on the right (T8, T10).
 public struct Compare: Hashable, Sendable {
     /// The comparison operator.
     public enum Relation: Hashable, Sendable, CaseIterable {

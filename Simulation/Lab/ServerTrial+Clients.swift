@@ -100,7 +100,9 @@ extension ServerTrial {
         }
     }
 
-    /// Keeps starting new writes until one succeeds, because the clients' writes may hang until they time out.
+    /// Starts a new write at every request interval until one succeeds, to measure when the cluster accepts writes.
+    ///
+    /// The clients' own writes cannot show that, because they may hang until they time out.
     func probe() {
         guard clientCount > 0, !hasProbeSucceeded else { return }
         let machines = reachable.map(\.machine)

@@ -30,9 +30,9 @@ final class Link {
     let acceptor: Int
     let channel: LinkChannel
     var isUp = false
-    /// The accepting process and its member ID; the machine may run another by the time the link breaks.
+    /// The accepting process and its member ID; the machine may run another process by the time the link breaks.
     var accepted = (process: 0, member: UInt64(0))
-    /// Whether the acceptor rejects requests forwarded in another term; the first release does not.
+    /// Whether the acceptor rejects requests forwarded in another term; false if it simulates Martlet's first release.
     var checksTerm = false
     /// The dialer's handshake message.
     var hello: PeerHello?

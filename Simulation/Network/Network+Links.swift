@@ -33,7 +33,7 @@ extension Network {
         process.after(microseconds: .seconds(2)) { $0.world.network.disconnect(gone, by: $0) }
     }
 
-    /// Disconnects removed members; if one dials again, the handshake reports its removal.
+    /// Disconnects removed members; if one dials again, the handshake tells it that it was removed.
     private func disconnect(_ gone: [Link], by process: MemberProcess) {
         let localMachine = process.node.machine
         for link in gone where link.dialer != localMachine || link.isWanted {
@@ -47,9 +47,9 @@ extension Network {
         }
     }
 
-    /// On losing the leader, resets connections from peers that cannot be dialed because their address has changed.
+    /// When `process` loses its leader, resets incoming connections from peers that have moved and cannot be dialed.
     ///
-    /// Those peers may be needed now, and a new handshake refreshes their reported log positions.
+    /// Such a peer may be needed to elect a leader. It reconnects, and its new handshake has its current log position.
     func lostLeader(_ process: MemberProcess) {
         let localMachine = process.node.machine
         let accepted = links.filter {
