@@ -95,11 +95,15 @@ package struct SpanRange: Hashable, Sendable {
 }
 
 package enum Percent {
+    /// Exceeds any useful value, and keeps a share of the longest `Span` from overflowing.
+    private static let maximum = 1_000_000
+
     /// Parses `10%` as 10.
     package static func read(_ text: some StringProtocol) throws(LabError) -> Double {
         guard text.hasSuffix("%"), let number = Double(String(text.dropLast())), number >= 0,
             number.isFinite
         else { throw LabError("\"\(text)\" is not a percentage such as 10%") }
+        guard number <= Double(maximum) else { throw LabError("\"\(text)\" exceeds \(maximum)%") }
         return number
     }
 }

@@ -81,6 +81,7 @@ import Testing
             ("expect timeout=1s+1s led median 2s", "some/test.txt: no series has timeout=1s+1s"),
             ("expect led middle 2s", "some/test.txt:1: \"led\" must be followed by"),
             ("trials 0", "some/test.txt:1: \"trials\""),
+            ("expect never share under 1e30%", "some/test.txt:1: \"1e30%\" exceeds"),
         ] {
             let error = #expect(throws: LabError.self) { try parse(text) }
             #expect(error?.description.hasPrefix(place) == true, "\(error?.description ?? "none")")
