@@ -99,7 +99,7 @@ package struct LinearizabilityChecker {
                 Violation(
                     .revisionRange, operations: [operation.number],
                     "\(Describe.operation(operation)) returned revision \(revision);"
-                        + " the history allows only revisions 2 to \(revisionLimit)"))
+                        + " the history allows only revisions 1 to \(revisionLimit)"))
         }
         return violations
     }
