@@ -138,7 +138,7 @@ let package = Package(
         .target(
             name: "Settings",
             dependencies: [
-                "Member", "Storage", "Etcd", "Calls", "CResolver", "CYAML",
+                "Member", "Raft", "Storage", "Etcd", "Calls", "CResolver", "CYAML",
             ],
             path: "Sources/Settings", swiftSettings: strict),
         .target(

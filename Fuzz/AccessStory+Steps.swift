@@ -2,6 +2,7 @@
 // Belongs here: requests and their verdicts. Never here: the check (AccessStory.swift).
 // Root makes no call that ends the story: other members, no auth, no leader.
 
+import Raft
 import Transport
 
 @testable import Calls
@@ -215,7 +216,7 @@ extension AccessStory {
             (.compact, CompactionRequest(revision: 2).encoded()),
             (.moveLeader, MoveLeaderRequest(targetID: 1).encoded()),
             (.memberAdd, MemberAddRequest(peerURLs: ["http://10.0.0.1:1"]).encoded()),
-            (.memberRemove, MemberRemoveRequest(id: ReplicaRig.identity.memberID).encoded()),
+            (.memberRemove, MemberRemoveRequest(id: ReplicaRig.identity.member.rawValue).encoded()),
             (.memberPromote, MemberPromoteRequest(id: 1).encoded()),
             (.alarm, AlarmRequest(action: .activate, alarm: .noSpace).encoded()),
             (.alarm, AlarmRequest(action: .deactivate, alarm: .noSpace).encoded()),

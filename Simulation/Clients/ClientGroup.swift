@@ -2,6 +2,8 @@
 // Belongs here: starting and stopping clients, connections. Never here: client pauses and partitions
 // (ClientLinks.swift), the behavior of each kind of client (KVClient.swift and others).
 
+import Raft
+
 @testable import Calls
 @testable import Etcd
 @testable import Member
@@ -263,7 +265,8 @@ public final class ClientGroup {
         let number = history.operations.count
         history.operations.append(
             Operation(
-                client: client, number: number, member: world.nodes[machine].identity.memberID,
+                client: client, number: number,
+                member: world.nodes[machine].identity.member.rawValue,
                 invoked: world.now.microseconds, request: request))
         world.note(.call, machine, UInt64(client), UInt64(number), title(of: request, by: client))
         let end: (Reply) -> Void = { [self] reply in
@@ -296,7 +299,8 @@ public final class ClientGroup {
         history.operations.append(
             Operation(
                 client: Self.prober, number: history.operations.count,
-                member: node.identity.memberID, invoked: world.now.microseconds, request: request))
+                member: node.identity.member.rawValue, invoked: world.now.microseconds,
+                request: request))
     }
 
     /// The earliest time at which the leader can have sent the keepalive response that arrives now; nil if unknown.

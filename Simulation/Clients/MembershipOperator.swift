@@ -287,7 +287,7 @@ final class MembershipOperator {
         guard isBootstrapped, !isScaling,
             let raft = world.clients.operators.leader?.process?.replica.node
         else { return false }
-        let wanted = world.nodes.prefix(desiredCount).map(\.identity.memberID)
+        let wanted = world.nodes.prefix(desiredCount).map(\.identity.member.rawValue)
         let voters = raft.membership.voters.count
         let isEven = desiredCount.isMultiple(of: 2)
         return !raft.membership.isJoint

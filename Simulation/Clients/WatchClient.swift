@@ -2,6 +2,8 @@
 // Belongs here: opening, resuming, canceling, recording responses. Never here: checking them (Checkers/).
 // Source: etcd's client library, whose watches share a stream and resume after the newest revision seen.
 
+import Raft
+
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member
@@ -151,7 +153,8 @@ final class WatchClient: SimulatedClient {
         watches[slot].hasProgressNotification = false
         world.clients.history.watches[number].attempts.append(
             WatchAttempt(
-                member: world.nodes[machine].identity.memberID, started: world.now.microseconds,
+                member: world.nodes[machine].identity.member.rawValue,
+                started: world.now.microseconds,
                 startRevision: next))
         world.note(.call, machine, UInt64(self.number), UInt64(bitPattern: next), "watch")
         return WatchRequest.create(request).encoded()

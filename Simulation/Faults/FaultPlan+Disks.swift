@@ -109,7 +109,7 @@ extension FaultPlan {
         node.isWiped = true
         // Sometimes restart the member with its original bootstrap flags, an operator's mistake that peers must reject.
         let isKnown = leader.directory.members.contains {
-            $0.id == node.identity.memberID && !$0.clientURLs.isEmpty
+            $0.member == node.identity.member && !$0.clientURLs.isEmpty
         }
         if isKnown, !node.initialMembers.isEmpty, world.faultRandom.chance(percent: 50) {
             return world.start(node)

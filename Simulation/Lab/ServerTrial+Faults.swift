@@ -47,7 +47,7 @@ extension ServerTrial {
             for node in victims { node.disk.faults.syncMicroseconds += UInt64(delay.microseconds) }
         case .move:
             guard let target = fault.others.first else { return }
-            let request = MoveLeaderRequest(targetID: target.identity.memberID)
+            let request = MoveLeaderRequest(targetID: target.identity.member.rawValue)
             world.clients.ask(
                 fault.leader.machine, .moveLeader, request.encoded(), timeout: .seconds(5)
             ) { _ in }

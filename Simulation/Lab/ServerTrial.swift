@@ -132,7 +132,9 @@ package final class ServerTrial {
 
     /// Whether all members follow one leader.
     private var hasLeader: Bool {
-        guard let leader = world.clients.operators.leader?.identity.memberID else { return false }
+        guard let leader = world.clients.operators.leader?.identity.member.rawValue else {
+            return false
+        }
         return world.nodes.allSatisfy { node in
             node.process?.replica.node.leader == MemberID(leader)
         }

@@ -13,7 +13,7 @@ extension Network {
     func update(_ process: MemberProcess, _ rows: [MemberRow]) {
         let localMachine = process.node.machine
         var wanted: [Int] = []
-        for row in rows where row.id != process.node.identity.memberID {
+        for row in rows where row.member != process.node.identity.member {
             guard let machine = world.machine(of: row.id) else { continue }
             wanted.append(machine)
             for channel in LinkChannel.allCases {
@@ -112,9 +112,9 @@ extension Network {
         let hello = PeerHello(
             identity: PeerIdentity(
                 clusterID: dialer.node.identity.clusterID,
-                memberID: dialer.node.identity.memberID, name: dialer.node.memberName,
+                memberID: dialer.node.identity.member.rawValue, name: dialer.node.memberName,
                 url: dialer.node.peerURL),
-            history: PeerHistory(dialer.status), to: acceptor.node.identity.memberID,
+            history: PeerHistory(dialer.status), to: acceptor.node.identity.member.rawValue,
             channel: link.channel == .log ? .log : .forward)
         if let found = acceptor.directory.detectSupersession(hello, by: acceptor.node.identity) {
             retry(link)
@@ -126,7 +126,7 @@ extension Network {
             link.failures = 0
             link.epoch += 1
             link.inFlight = 0
-            link.accepted = (acceptor.number, acceptor.node.identity.memberID)
+            link.accepted = (acceptor.number, acceptor.node.identity.member.rawValue)
             link.hello = hello
             switch link.channel {
             case .log:
@@ -222,7 +222,8 @@ extension Network {
     }
 
     private func notifyDisconnect(_ link: Link, _ other: Int, after delay: UInt64) {
-        let gone = world.nodes[link.dialer == other ? link.acceptor : link.dialer].identity.memberID
+        let gone = world.nodes[link.dialer == other ? link.acceptor : link.dialer].identity.member
+            .rawValue
         world.nodes[other].process?.after(microseconds: delay) { [self] process in
             switch link.channel {
             case .log: process.add(.disconnected(MemberID(gone)))

@@ -221,7 +221,7 @@ final class Network {
         }
         traceOutcome(of: packet, .arrived, from, node.machine)
         link.inFlight -= 1
-        receive(packet, from: world.nodes[from].identity.memberID, by: process)
+        receive(packet, from: world.nodes[from].identity.member.rawValue, by: process)
     }
 
     /// Retransmits the packets that a partition held back.

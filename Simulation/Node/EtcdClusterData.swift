@@ -2,6 +2,7 @@
 // Belongs here: each member's entries and membership, and the invariants of migration. Never here: how machines
 // agree on the data (MigrationAgent.swift).
 
+import Raft
 import Storage
 
 @testable import Etcd
@@ -30,7 +31,7 @@ struct EtcdMemberData {
 
     func identity(of node: SimulatedNode) -> Identity {
         guard origin == .otherCluster else { return node.identity }
-        return Identity(clusterID: 0xc2, memberID: node.identity.memberID)
+        return Identity(clusterID: 0xc2, memberID: node.identity.member.rawValue)
     }
 }
 
@@ -205,13 +206,13 @@ extension World {
             initialMembers, RandomStream(seed: setup.seed, .node, number: 1 << 41))
         let etcdCluster = generator.clusterData(of: self)
         for node in nodes {
-            let etcdData = generator.memberData(of: node.identity.memberID, at: node.machine)
+            let etcdData = generator.memberData(of: node.identity.member.rawValue, at: node.machine)
             // A member from another history is left out of the migration; its operator is told to move its data
             // directory away.
             if etcdData.origin != .common { node.isRetired = true }
             node.peers = etcdData.rows
             // A member that knows of its removal does not start.
-            guard etcdData.rows.contains(where: { $0.id == node.identity.memberID }) else {
+            guard etcdData.rows.contains(where: { $0.member == node.identity.member }) else {
                 node.isRetired = true
                 continue
             }

@@ -2,6 +2,7 @@
 // Belongs here: polling the peers. Never here: interpreting responses (BootstrapVerdict), keeping the member out of
 // Raft until it is confirmed (Replica). Source: Server/Bootstrap/InitialMemberCheck.swift.
 
+import Raft
 import Storage
 
 @testable import Etcd
@@ -14,9 +15,9 @@ extension MemberProcess {
     /// If a response shows that this member has lost its disk, the member rejoins under a new identity.
     func confirmBootstrap() {
         var verdicts: [BootstrapVerdict] = []
-        for row in node.initialMembers where row.id != node.identity.memberID {
+        for row in node.initialMembers where row.member != node.identity.member {
             let verdict = bootstrapVerdict(of: row)
-            if let reason = BootstrapError(verdict, to: node.identity.memberID) {
+            if let reason = BootstrapError(verdict, to: node.identity.member) {
                 return rejoin(because: reason)
             }
             verdicts.append(verdict)
@@ -34,7 +35,8 @@ extension MemberProcess {
             world.network.isOpen(from: node.machine, to: machine),
             world.network.isOpen(from: machine, to: node.machine),
             world.nodes[machine].isAwake(at: world.now), let other = world.nodes[machine].process,
-            let response = other.respond(to: BootstrapRequest(memberID: node.identity.memberID))
+            let response = other.respond(
+                to: BootstrapRequest(memberID: node.identity.member.rawValue))
         else { return .none }
         if response.hasParticipated, !node.isWiped {
             world.fail(

@@ -1,6 +1,7 @@
 // MemberProcess+Content.swift: all keys and all pages that a member holds, read from its store.
 // Belongs here: reading the store. Never here: checking the contents (Checkers/).
 
+import Raft
 import Storage
 
 @testable import Etcd
@@ -11,7 +12,7 @@ extension MemberProcess {
     func content() throws(StorageError) -> FinalContent {
         let (revision, live) = try liveKeys()
         return FinalContent(
-            member: node.identity.memberID, revision: revision, keyValues: live.map(\.item))
+            member: node.identity.member.rawValue, revision: revision, keyValues: live.map(\.item))
     }
 
     /// The published revision, and the live keys in key order, each with the revision of its last change.

@@ -93,7 +93,7 @@ final class MigrationAgent {
         work()
         guard let vote else { return }
         guard !vote.isComplete else { return begin(vote.state) }
-        for other in world.nodes where other !== node && isMember(other.identity.memberID) {
+        for other in world.nodes where other !== node && isMember(other.identity.member.rawValue) {
             sendRequest(other)
         }
         schedule(after: random.within(UInt64.milliseconds(20)...UInt64.milliseconds(80)))
@@ -108,7 +108,7 @@ final class MigrationAgent {
         guard vote.state != before else { return result }
         do throws(StorageError) {
             try files.save(vote.state)
-            etcdCluster.noteSaved(vote.state, by: node.identity.memberID)
+            etcdCluster.noteSaved(vote.state, by: node.identity.member.rawValue)
             return result
         } catch {
             crash()

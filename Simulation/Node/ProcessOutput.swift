@@ -126,7 +126,7 @@ final class ProcessOutput: ReplicaOutput {
                 .reported, process.node.machine, 0, 0, "members: \(Self.describe(for: rows))")
             process.directory.set(rows, removed: removed)
             world.membershipOperator?.check(at: rows, by: process)
-            guard let row = rows.first(where: { $0.id == process.node.identity.memberID }) else {
+            guard let row = rows.first(where: { $0.member == process.node.identity.member }) else {
                 break
             }
             world.network.update(process, process.directory.peersToDial)

@@ -1,6 +1,7 @@
 // SimulatedNode.swift: one simulated machine with its disk, clock and running process.
 // Belongs here: what outlives a process. Never here: the process (MemberProcess.swift), faults (Faults/).
 
+import Raft
 import Storage
 
 @testable import Member
@@ -116,7 +117,7 @@ final class SimulatedNode {
 
     var ownRow: MemberRow {
         MemberRow(
-            id: identity.memberID, name: memberName, peerURLs: [Self.peerURL(machine)],
+            id: identity.member.rawValue, name: memberName, peerURLs: [Self.peerURL(machine)],
             clientURLs: ["http://127.0.0.1:\(12380 + machine)"], role: .voter)
     }
 }

@@ -71,7 +71,7 @@ final class Invariants {
     /// Checks that a process that has just opened its store kept its term and its acknowledged entries.
     func started(_ process: MemberProcess) {
         let machine = process.node.machine
-        let member = process.node.identity.memberID
+        let member = process.node.identity.member.rawValue
         while records.count <= machine { records.append(Record()) }
         if records[machine].member != member { records[machine] = Record(member: member) }
         records[machine].term = 0
@@ -210,7 +210,7 @@ final class Invariants {
         guard process.replica.node.role == .leader, records[machine].leading.term != term else {
             return
         }
-        let member = process.node.identity.memberID
+        let member = process.node.identity.member.rawValue
         guard let known = leaders[term] else {
             leaders[term] = member
             // A candidate's vote for itself is binding only once it wins, not when it requests votes.

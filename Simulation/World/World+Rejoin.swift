@@ -2,6 +2,7 @@
 // Belongs here: simulating that request. Never here: replacing the member (Executor), when disks are lost (Faults/).
 // Source: Server/Bootstrap/Bootstrapper.swift; Rules.md K10.
 
+import Raft
 import Storage
 
 @testable import Calls
@@ -21,7 +22,7 @@ extension World {
             network.isOpen(from: node.machine, to: machine),
             network.isOpen(from: machine, to: node.machine)
         else { return }
-        let request = MemberReplaceRequest(oldID: node.identity.memberID, name: node.name)
+        let request = MemberReplaceRequest(oldID: node.identity.member.rawValue, name: node.name)
         let delay = network.latency(from: node.machine, to: machine)
         process.after(microseconds: delay) { [self] process in
             process.submit(.memberReplace(request, nonce: processRandom.next())) {
@@ -69,7 +70,7 @@ extension World {
             return
         }
         // The responder may not have applied the replacement yet.
-        guard row.id != node.identity.memberID, row.clientURLs.isEmpty else { return }
+        guard row.id != node.identity.member.rawValue, row.clientURLs.isEmpty else { return }
         begin(node, as: row.id, among: known.members)
     }
 

@@ -257,7 +257,7 @@ public final class World {
     }
 
     func machine(of member: UInt64) -> Int? {
-        nodes.firstIndex { $0.identity.memberID == member }
+        nodes.firstIndex { $0.identity.member.rawValue == member }
     }
 
     /// Starts a process on a machine, unless one runs or the machine is to stay down.

@@ -35,7 +35,7 @@ package struct EtcdSurvivor {
     package var report: String {
         let members = member.members.rows.map { $0.name.isEmpty ? $0.id.idText : $0.name }
         return """
-            \(path): member \(member.identity.memberID.idText) of etcd's cluster \(member.identity.clusterID.idText)
+            \(path): member \(member.identity.member.idText) of etcd's cluster \(member.identity.clusterID.idText)
               members known: \(members.joined(separator: ", "))
               last entry: term \(member.outline.lastTerm), index \(member.outline.last)
             """

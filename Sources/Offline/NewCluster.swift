@@ -5,6 +5,7 @@
 
 internal import Etcd
 package import Member
+internal import struct Raft.MemberID
 package import Settings
 package import Storage
 
@@ -67,7 +68,7 @@ package struct NewCluster: Equatable {
     package func seeded(with content: [UInt64]) -> NewCluster {
         let id = ClusterIdentity.clusterID(memberIDs: members.map(\.id), content: content)
         return NewCluster(
-            members: members, identity: Identity(clusterID: id, memberID: identity.memberID))
+            members: members, identity: Identity(clusterID: id, memberID: identity.member.rawValue))
     }
 
     /// The contents of the file `identity`, including the peers to accept before the tables are read.

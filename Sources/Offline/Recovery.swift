@@ -32,11 +32,11 @@ package final class Recovery {
             )
         }
         let identity = store.identity.identity
-        let id = identity.memberID
+        let id = identity.member
         isInterrupted = clusterInTables != identity.clusterID
         // After an interrupted recovery the tables have the new member ID, and `identity` still has the old one.
         let isNew = isInterrupted && members.count == 1
-        guard let row = isNew ? members.first : members.first(where: { $0.id == id }) else {
+        guard let row = isNew ? members.first : members.first(where: { $0.member == id }) else {
             throw .refused(
                 "\(path): member \(id.idText) is not in its own member list: it was removed, or "
                     + "had not joined yet")
@@ -75,7 +75,7 @@ package final class Recovery {
     package var report: String {
         let identity = store.identity.identity
         var lines = [
-            "\(path): member \(identity.memberID.idText) (\(own.name)) of cluster "
+            "\(path): member \(identity.member.idText) (\(own.name)) of cluster "
                 + "\(identity.clusterID.idText)",
             "  members known: "
                 + members.map { "\($0.name.isEmpty ? $0.id.idText : $0.name)" }
@@ -158,7 +158,7 @@ package final class Recovery {
         let identity = stored.identity
         let name = stored.peers.first?.name ?? ""
         return """
-            \(path) is now member \(identity.memberID.idText) (\(name)) of the new cluster \
+            \(path) is now member \(identity.member.idText) (\(name)) of the new cluster \
             \(identity.clusterID.idText).
             Start it with its usual flags. Then, for each other member: etcdctl member add NAME \
             --peer-urls=URL, empty its data directory, and start it with \

@@ -342,7 +342,7 @@ struct FaultTests {
         let world = try world("members 3\nfault crash every 500ms..1s last 100ms..1s")
         for node in world.nodes {
             let asked = world.clients.history.operations.filter {
-                $0.client == ClientGroup.prober && $0.member == node.identity.memberID
+                $0.client == ClientGroup.prober && $0.member == node.identity.member.rawValue
                     && $0.completion != nil
             }
             let methods = asked.suffix(8).map(\.request.method)

@@ -192,7 +192,7 @@ struct StorePlan {
         try builder.finish(seededCluster.stored, seed: generator.next())
         let identity = seededCluster.identity
         output.printLine(
-            "made \(directory): member \(identity.memberID.idText) of cluster "
+            "made \(directory): member \(identity.member.idText) of cluster "
                 + "\(identity.clusterID.idText) with \(cluster.members.count) member"
                 + "\(cluster.members.count == 1 ? "" : "s"), revision \(revision)")
         if bump.amount > 0 {
@@ -202,7 +202,7 @@ struct StorePlan {
         }
         try output.finish([
             ("data_dir", JSON(directory)), ("cluster_id", JSON(identity.clusterID.idText)),
-            ("member_id", JSON(identity.memberID.idText)), ("revision", JSON(revision)),
+            ("member_id", JSON(identity.member.idText)), ("revision", JSON(revision)),
             ("point", point),
         ])
     }

@@ -3,6 +3,7 @@
 // (InitialMemberCheck.swift), responding (PeerDirectory.swift).
 
 package import Etcd
+internal import Raft
 
 /// What another initial member's response means for a member without data.
 package enum BootstrapVerdict: Equatable {
@@ -23,7 +24,7 @@ package enum BootstrapVerdict: Equatable {
 
     package init(_ response: BootstrapResponse, to own: Identity) {
         let hasPublished = response.members.contains {
-            $0.id == own.memberID && !$0.clientURLs.isEmpty
+            $0.id == own.member.rawValue && !$0.clientURLs.isEmpty
         }
         if response.isRemoved {
             self = .removed

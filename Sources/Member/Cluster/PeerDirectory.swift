@@ -211,7 +211,7 @@ package final class PeerDirectory {
         guard mayRespond || hasTakenPart, supersession == nil else { return nil }
         var response = BootstrapResponse.empty
         response.clusterID = identity.clusterID
-        response.responderID = identity.memberID
+        response.responderID = identity.member.rawValue
         response.isBootstrapping = !hasLoadedMemberTable
         response.isUndecided = !hasLoadedMemberTable && !isBootstrapping
         response.hasParticipated = hasTakenPart
@@ -231,7 +231,7 @@ package final class PeerDirectory {
         return .with {
             $0.state = known.isBootstrapping ? .bootstrapping : .running
             $0.name = name
-            $0.peerURLs = members.first { $0.id == identity.memberID }?.peerURLs ?? []
+            $0.peerURLs = members.first { $0.member == identity.member }?.peerURLs ?? []
             $0.clusterID = identity.clusterID
             $0.challenge = challenge
             $0.hasNoLeader = status.leader == nil

@@ -9,7 +9,7 @@ package import Storage
 
 extension MemberID {
     /// The ID that no member has.
-    static let nobody = MemberID(0)
+    package static let nobody = MemberID(0)
 
     /// The ID in hexadecimal, as etcd's tools print it (Rules.md G19).
     package var idText: String { rawValue.idText }
@@ -31,8 +31,4 @@ extension PeerHello {
 
 extension MigrationRequest {
     package var sender: MemberID { MemberID(from) }
-}
-
-extension Identity {
-    package var member: MemberID { MemberID(memberID) }
 }

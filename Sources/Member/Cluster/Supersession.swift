@@ -69,7 +69,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             // Give way only if this process started without data. Otherwise the local store may be the real one, and
             // the other cluster the one that was created by accident.
             guard local.hasAlwaysBeenSingleNode, local.beganEmpty,
-                hello.to == local.identity.memberID
+                MemberID(hello.to) == local.identity.member
             else { return nil }
             evidence = .otherCluster(hello.clusterID)
         } else if theirs != 0, theirs == local.incarnation {

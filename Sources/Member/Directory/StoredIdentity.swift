@@ -61,7 +61,7 @@ package struct StoredIdentity: Equatable, Sendable {
     var text: String {
         let lines =
             [
-                "martlet 1", "member \(identity.memberID.idText)",
+                "martlet 1", "member \(identity.member.idText)",
                 "cluster \(identity.clusterID.idText)",
             ] + initialMembers.map { Self.line("founder", $0) }
             + peers.map { Self.line("peer", $0) }

@@ -3,6 +3,7 @@
 // It responds as a running member without a leader would, which stops even older releases from bootstrapping a cluster.
 
 package import Etcd
+internal import Raft
 package import Storage
 
 /// A member that waits to migrate etcd's data.
@@ -18,7 +19,7 @@ package struct MigratingMember {
     /// The response to a member that starts with --initial-cluster.
     package var response: BootstrapResponse {
         var response = BootstrapResponse.empty
-        (response.clusterID, response.responderID) = (identity.clusterID, identity.memberID)
+        (response.clusterID, response.responderID) = (identity.clusterID, identity.member.rawValue)
         response.members = members.map(WireMember.init)
         (response.mayBeStale, response.isMigrating) = (true, true)
         return response
@@ -26,7 +27,7 @@ package struct MigratingMember {
 
     /// The response to a discovery probe; members that start with --martlet-members send such probes.
     package var participantResponse: ParticipantResponse {
-        let own = members.first { $0.id == identity.memberID }
+        let own = members.first { $0.member == identity.member }
         return .with {
             ($0.state, $0.hasNoLeader, $0.clusterID) = (.running, true, identity.clusterID)
             ($0.name, $0.peerURLs) = (own?.name ?? "", own?.peerURLs ?? [])

@@ -103,7 +103,7 @@ package struct MigrationVote: Sendable {
         checkTimeout(at: now)
         var nextRequest = MigrationRequest()
         nextRequest.clusterID = identity.clusterID
-        nextRequest.from = identity.memberID
+        nextRequest.from = identity.member.rawValue
         nextRequest.ballot = state.ballot
         nextRequest.imageBallot = state.image == nil ? 0 : state.imageBallot
         nextRequest.outline = state.outline
@@ -207,7 +207,7 @@ package struct MigrationVote: Sendable {
     package mutating func respond(to request: MigrationRequest, at now: Tick) -> MigrationResponse {
         var respond = MigrationResponse()
         respond.clusterID = identity.clusterID
-        respond.from = identity.memberID
+        respond.from = identity.member.rawValue
         if let (rejection, index) = historyMismatch(of: request) {
             respond.rejectionNumber = rejection.rawValue
             respond.index = index

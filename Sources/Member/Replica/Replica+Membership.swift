@@ -144,7 +144,7 @@ extension Replica {
                 origin: .replica,
                 body: .publishMember(
                     .with {
-                        ($0.id, $0.name) = (settings.identity.memberID, settings.member.name)
+                        ($0.id, $0.name) = (settings.identity.member.rawValue, settings.member.name)
                         $0.clientURLs = settings.member.clientURLs
                     }),
                 byteCount: 256, principal: .member))

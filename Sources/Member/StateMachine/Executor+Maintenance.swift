@@ -36,7 +36,7 @@ extension Executor {
 
     /// Raises CORRUPT for this member (M4); `isCorrupt` says what that blocks.
     func raiseCorrupt() throws(RequestFailure) {
-        let row = AlarmRow(member: identity.memberID, kind: AlarmType.corrupt.rawValue)
+        let row = AlarmRow(member: identity.member.rawValue, kind: AlarmType.corrupt.rawValue)
         try storing { () throws(StorageError) in try alarmRegistry.raise(row) }
     }
 

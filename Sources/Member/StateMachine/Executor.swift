@@ -10,10 +10,10 @@ package import Storage
 /// The cluster and member ids that appear in every response header.
 package struct Identity: Equatable, Sendable {
     package let clusterID: UInt64
-    package let memberID: UInt64
+    package let member: MemberID
 
     package init(clusterID: UInt64, memberID: UInt64) {
-        (self.clusterID, self.memberID) = (clusterID, memberID)
+        (self.clusterID, member) = (clusterID, MemberID(memberID))
     }
 }
 

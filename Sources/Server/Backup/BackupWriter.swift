@@ -133,7 +133,7 @@ struct BackupWriter {
 
     /// Includes the member ID, because members may share the backup directory.
     private var unfinishedSuffix: String {
-        ".\(identity.memberID.idText)\(OutputFile.unfinishedSuffix)"
+        ".\(identity.member.idText)\(OutputFile.unfinishedSuffix)"
     }
 
     private func throwIfStopping() throws(CommandError) {

@@ -192,7 +192,7 @@ final class AutomaticJoin: Sendable {
             "joined the cluster as a learner; it will be promoted once it has caught up and a voter is needed",
             metadata: [
                 "cluster": "\(stored.identity.clusterID.idText)",
-                "member": "\(stored.identity.memberID.idText)",
+                "member": "\(stored.identity.member.idText)",
             ])
     }
 }

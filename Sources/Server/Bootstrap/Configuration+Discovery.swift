@@ -19,8 +19,8 @@ extension Configuration {
         guard discovery.isOn else { return }
         if let stored = try retainedIdentity(in: directory) {
             // The DNS records may have used a different host name for this member than its flags do.
-            for row in stored.initialMembers + stored.peers where row.id == stored.identity.memberID
-            {
+            for row in stored.initialMembers + stored.peers
+            where row.member == stored.identity.member {
                 initialAdvertisePeerURLs = row.peerURLs.compactMap { EndpointURL(valid: $0) }
             }
             return

@@ -9,6 +9,7 @@ internal import Glibc
 internal import Logging
 internal import Machine
 internal import Member
+internal import Raft
 internal import Settings
 internal import Storage
 
@@ -71,7 +72,7 @@ final class InitialMemberCheck: @unchecked Sendable {
 
     /// Returns true once this member may vote, or false if the node stops first.
     private func run() throws(BootstrapError) -> Bool {
-        let others = stored.initialMembers.filter { $0.id != stored.identity.memberID }
+        let others = stored.initialMembers.filter { $0.member != stored.identity.member }
         let began = MonotonicClock.nanoseconds
         var lastReport = began
         while true {
@@ -79,7 +80,7 @@ final class InitialMemberCheck: @unchecked Sendable {
             faults = []
             for other in others {
                 let verdict = queryVerdict(other)
-                if let refusal = BootstrapError(verdict, to: stored.identity.memberID) {
+                if let refusal = BootstrapError(verdict, to: stored.identity.member) {
                     throw refusal
                 }
                 verdicts.append(verdict)
@@ -122,7 +123,7 @@ final class InitialMemberCheck: @unchecked Sendable {
 
     private func queryVerdict(_ other: MemberRow) -> BootstrapVerdict {
         let own = stored.identity
-        let request = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
+        let request = BootstrapRequest.with { $0.memberID = own.member.rawValue }.encoded()
         var client = client
         client.onHandshakeFailure = { [self] url in
             if self.client.findsEtcd(at: url) { etcdURL = url }

@@ -355,7 +355,7 @@ final class Endpoints {
             {"cmdline":[\(arguments)],\
             "file_descriptor_limit":\(UInt64(process.maxFiles)),\
             "memstats":{"Sys":\(UInt64(process.residentBytes))},\
-            "raft.status":{"id":"\(String(router.context.identity.memberID, radix: 16))",\
+            "raft.status":{"id":"\(router.context.identity.member.idText)",\
             "term":\(status.term.rawValue),"lead":"\(status.leader?.idText ?? "0")",\
             "commit":\(status.committed.rawValue),"applied":\(status.applied.rawValue),"raftState":"\(role)"}}
 

@@ -108,15 +108,16 @@ struct K8sDqliteStart {
     private func performMigration(_ node: K8sDqliteNode) throws(CommandError) {
         let agreement = MigrationAgreement(
             configuration, directory, from: .k8sDqlite(settings), logger)
-        let identity = Identity(clusterID: try clusterID(), memberID: try ownID(in: node))
+        let (cluster, id) = (try clusterID(), try ownID(in: node))
+        let identity = Identity(clusterID: cluster, memberID: id)
         let rows = node.peers.map { peer in
-            row(peer, url: peer.id == identity.memberID ? nil : settings.peerURL(of: peer.address))
+            row(peer, url: peer.id == id ? nil : settings.peerURL(of: peer.address))
         }.sorted { $0.id < $1.id }
         node.cluster = (rows, identity)
         logger.info(
             "migrating the data of k8s-dqlite",
             metadata: [
-                "member": "\(identity.memberID)", "members": "\(rows.count)",
+                "member": "\(id)", "members": "\(rows.count)",
                 "last entry": "\(node.outline.last)", "keys": "\(node.keyCount)",
                 "revision": "\(node.revision)",
             ])

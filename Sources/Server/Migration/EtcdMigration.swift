@@ -75,10 +75,10 @@ struct EtcdMigration {
         let agreement = MigrationAgreement(configuration, directory, from: .etcd, logger)
         let member = try etcd.open()
         let stored = try agreement.earlierState(member.outline)
-        guard member.members.rows.contains(where: { $0.id == member.identity.memberID }) else {
+        guard member.members.rows.contains(where: { $0.member == member.identity.member }) else {
             throw .refused(
                 """
-                member \(member.identity.memberID.idText) was removed from etcd's cluster, so its data is not \
+                member \(member.identity.member.idText) was removed from etcd's cluster, so its data is not \
                 migrated. To rejoin, add it (etcdctl member add) and start it with an empty --data-dir
                 """
             )
@@ -87,7 +87,7 @@ struct EtcdMigration {
         logger.info(
             "migrating the data of an etcd member",
             metadata: [
-                "member": "\(member.identity.memberID.idText)",
+                "member": "\(member.identity.member.idText)",
                 "cluster": "\(member.identity.clusterID.idText)",
                 "members": "\(member.members.rows.count)", "last entry": "\(member.outline.last)",
                 "bytes": "\(member.byteCount)", "takes about": "\(seconds) s",

@@ -10,6 +10,7 @@ internal import Member
 internal import NIOCore
 internal import NIOPosix
 internal import Offline
+internal import Raft
 internal import Settings
 internal import Storage
 internal import Transport
@@ -99,7 +100,7 @@ struct MigrationAgreement {
         let ports = EarlyPeerPorts(
             configuration,
             identity: PeerIdentity(
-                clusterID: identity.clusterID, memberID: identity.memberID,
+                clusterID: identity.clusterID, memberID: identity.member.rawValue,
                 name: configuration.name),
             group: group, tls: tls, logger: logger, respond: session.respond)
         defer { ports.close() }

@@ -177,7 +177,7 @@ final class MigrationSession: @unchecked Sendable {
             metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
         return try files.fetch(image) { offset in
             let request = MigrationChunkRequest.with {
-                ($0.from, $0.digest, $0.offset) = (identity.memberID, image.digest, offset)
+                ($0.from, $0.digest, $0.offset) = (identity.member.rawValue, image.digest, offset)
             }
             return sendRequest(row, .migrationChunk, request.encoded())
         }

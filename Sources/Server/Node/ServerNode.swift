@@ -11,6 +11,7 @@ internal import Member
 internal import NIOCore
 internal import NIOPosix
 internal import Query
+internal import Raft
 internal import Services
 internal import Settings
 internal import Storage
@@ -379,7 +380,7 @@ final class ServerNode {
         var settings = ReplicaSettings(
             identity: stored.identity,
             member: MemberRow(
-                id: stored.identity.memberID, name: configuration.name,
+                id: stored.identity.member.rawValue, name: configuration.name,
                 peerURLs: configuration.initialAdvertisePeerURLs.map(\.description),
                 clientURLs: configuration.advertiseClientURLs.map(\.description), role: .voter))
         settings.initialMembers = stored.initialMembers
@@ -459,7 +460,7 @@ extension RPCKind {
 extension PeerIdentity {
     fileprivate init(_ identity: Identity, of member: MemberRow) {
         self.init(
-            clusterID: identity.clusterID, memberID: identity.memberID, name: member.name,
+            clusterID: identity.clusterID, memberID: identity.member.rawValue, name: member.name,
             url: member.peerURLs.first ?? "")
     }
 }

@@ -141,8 +141,8 @@ final class PeerNetwork: @unchecked Sendable {
         loop.preconditionInEventLoop()
         guard !isStopping else { return }
         let members = rows.map(\.member)
-        metrics.update(members.filter { $0.rawValue != identity.memberID })
-        for row in rows where row.id != identity.memberID { connect(to: row) }
+        metrics.update(members.filter { $0 != ownIdentity.member })
+        for row in rows where row.member != ownIdentity.member { connect(to: row) }
         if timers.isEmpty, !links.isEmpty { timers = [probe(), reportArchive()] }
         for index in links.indices {
             links[index].isLeaving = !members.contains(links[index].member)
@@ -420,7 +420,7 @@ extension PeerNetwork: PeerHandler {
             let fields = try RaftMessageFields(decoding: bytes)
             guard let message = fields.message,
                 message.from == connection.peer,
-                message.to.rawValue == identity.memberID
+                message.to == ownIdentity.member
             else { throw .unknownKind(UInt64(PeerFrame.raft.rawValue)) }
             directory.noteParticipation(from: message)
             reports.leaderChanges.received(message, now: MonotonicClock.now.milliseconds)

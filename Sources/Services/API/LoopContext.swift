@@ -46,7 +46,7 @@ package final class LoopContext {
     /// A response header for a revision (Rules.md G4).
     func header(revision: Int64) -> ResponseHeader {
         ResponseHeader(
-            clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
+            clusterID: identity.clusterID, memberID: identity.member.rawValue, revision: revision,
             raftTerm: status.term.rawValue)
     }
 

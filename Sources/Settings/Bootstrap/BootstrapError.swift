@@ -4,6 +4,7 @@
 
 package import Etcd
 package import Member
+package import Raft
 
 /// A reason why a member refuses to start or, for `superseded` and `diverged`, to keep running.
 package enum BootstrapError: Error, Equatable, CustomStringConvertible {
@@ -26,9 +27,9 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     /// No member of the cluster has this member's URLs.
     case ownURLsUnknown([String], running: [WireMember])
     /// The peers know that this member ID has started or voted before, so its data has been lost.
-    case alreadyBootstrapped(UInt64)
+    case alreadyBootstrapped(MemberID)
     /// The member ID was removed from the cluster and cannot be reused (K5).
-    case removed(UInt64)
+    case removed(MemberID)
     /// An earlier start failed with `alreadyBootstrapped` or `removed`; the file records which.
     case refusedBefore(file: String)
     /// A peer has shown that this directory's store is not the cluster's; the marker file records the evidence.
@@ -195,7 +196,7 @@ private func list(_ urls: [String]) -> String { urls.joined(separator: ",") }
 
 extension BootstrapError {
     /// Maps another initial member's verdict on a member without data to an error; nil if it is not a refusal.
-    package init?(_ verdict: BootstrapVerdict, to member: UInt64) {
+    package init?(_ verdict: BootstrapVerdict, to member: MemberID) {
         switch verdict {
         case .removed: self = .removed(member)
         case .alreadyParticipated: self = .alreadyBootstrapped(member)

@@ -76,11 +76,11 @@ extension BootstrapPlan: CustomStringConvertible {
         switch self {
         case .bootstrap(let identity, let members):
             """
-            member \(identity.memberID.idText) is bootstrapping cluster \(identity.clusterID.idText) with \
+            member \(identity.member.idText) is bootstrapping cluster \(identity.clusterID.idText) with \
             \(members.count) members
             """
         case .join(let identity, _):
-            "member \(identity.memberID.idText) is joining cluster \(identity.clusterID.idText)"
+            "member \(identity.member.idText) is joining cluster \(identity.clusterID.idText)"
         case .retry: "waiting for the member list from the cluster's leader"
         case .rejoin(let old, let clusterID, _):
             """

@@ -4,6 +4,7 @@
 
 internal import Etcd
 internal import Member
+internal import struct Raft.MemberID
 internal import Storage
 
 /// A peer's bootstrap response, interpreted with this member's settings.
@@ -31,7 +32,7 @@ struct PeerView {
     /// Matching by ID alone is not enough, because a cluster restored with a different token has different member IDs.
     private var listed: WireMember? {
         running?.members.first {
-            Self.matches($0, own) || (!joins && $0.id == initialIdentity.memberID)
+            Self.matches($0, own) || (!joins && $0.id == initialIdentity.member.rawValue)
         }
     }
 
@@ -44,7 +45,7 @@ struct PeerView {
             return running.isMigrating ? .migrating : .started
         }
         // An initial member may have voted before announcing client URLs, so it counts as started even without them.
-        if joins, listed?.id == initialIdentity.memberID { return .started }
+        if joins, listed?.id == initialIdentity.member.rawValue { return .started }
         if !joins, running.clusterID != initialIdentity.clusterID { return .otherCluster }
         return running.mayBeStale ? .unconfirmed : .unstarted
     }
@@ -68,12 +69,12 @@ struct PeerView {
             return .noResponse(BootstrapPlan.peersToQuery(configuration).urls.map(\.description))
         }
         return switch finding {
-        case .removed: .removed(initialIdentity.memberID)
+        case .removed: .removed(initialIdentity.member)
         case .migrating: .migrationPending(peer: running.responderID)
         case .otherCluster:
             (joins ? mismatch(running) : nil)
                 ?? .otherCluster(running: running.clusterID, own: initialIdentity.clusterID)
-        default: .alreadyBootstrapped(initialIdentity.memberID)
+        default: .alreadyBootstrapped(initialIdentity.member)
         }
     }
 

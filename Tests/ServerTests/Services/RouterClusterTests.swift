@@ -2,6 +2,7 @@
 // Belongs here: URLs, nonces, dispatch. Never here: whether a change is allowed (ExecutorClusterTests).
 // Source: Rules.md K1, K2.
 
+import Raft
 import Storage
 import Testing
 import Transport
@@ -64,7 +65,7 @@ import Transport
         let rig = try RouterRig()
         let local = rig.call(.memberList, [])
         let response = try BootstrapResponse(decoding: try #require(local.messages.first))
-        #expect(response.members.map(\.id) == [ReplicaRig.identity.memberID])
+        #expect(response.members.map(\.id) == [ReplicaRig.identity.member.rawValue])
         #expect(response.clusterID == ReplicaRig.identity.clusterID)
         // A member that is not alone has to ask
         rig.rig.status.leadsAsSoleVoter = false

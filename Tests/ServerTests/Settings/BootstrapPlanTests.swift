@@ -2,6 +2,7 @@
 // Belongs here: decisions and the texts of refusals. Never here: flags (ConfigurationPeerTests).
 // Source: Rules.md G17, K5, K9, K10; ids and texts of etcd 3.5.16.
 
+import struct Raft.MemberID
 import Storage
 import Testing
 
@@ -67,7 +68,7 @@ import Testing
         }
         #expect(lists[0] == lists[1] && lists[1] == lists[2])
         #expect(Set(identities.map(\.clusterID)).count == 1)
-        #expect(Set(identities.map(\.memberID)) == Set(lists[0].map(\.id)))
+        #expect(Set(identities.map(\.member)) == Set(lists[0].map(\.member)))
         #expect(lists[0].map(\.id) == lists[0].map(\.id).sorted())
         #expect(Set(lists[0].map(\.name)) == ["a", "b", "c"])
         #expect(lists[0].allSatisfy { $0.clientURLs.isEmpty && $0.role == .voter })
@@ -111,9 +112,9 @@ import Testing
             return member
         }
         let error = try refusal(settings("a"), others)
-        #expect(error == .alreadyBootstrapped(identity.memberID))
+        #expect(error == .alreadyBootstrapped(identity.member))
         let text = error.map { "\($0)" } ?? ""
-        #expect(text.hasPrefix("member \(identity.memberID.idText) has already been bootstrapped"))
+        #expect(text.hasPrefix("member \(identity.member.idText) has already been bootstrapped"))
         #expect(text.contains("--initial-cluster-state=existing"))
     }
 
@@ -123,14 +124,14 @@ import Testing
             peerURLs: try EndpointURL.list("http://a:1"), token: "etcd-cluster")
         var removed = running()
         removed.isRemoved = true
-        #expect(try refusal(settings("a"), removed) == .removed(own))
+        #expect(try refusal(settings("a"), removed) == .removed(MemberID(own)))
         guard case .otherCluster(0xc1, _) = try refusal(settings("a"), running()) else {
             Issue.record("another cluster was joined")
             return
         }
         // One that was restored with another token knows this member, which has lost its disk, under another id.
         let restored = running(started: ["a"])
-        #expect(try refusal(settings("a"), restored) == .alreadyBootstrapped(own))
+        #expect(try refusal(settings("a"), restored) == .alreadyBootstrapped(MemberID(own)))
     }
 
     @Test("found: name, URLs and cluster must agree, with etcd's texts")

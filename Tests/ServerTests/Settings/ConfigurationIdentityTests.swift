@@ -21,7 +21,7 @@ import Testing
     @Test("ids: the defaults give etcd's well-known ids")
     func defaultIDs() throws {
         let identity = try bootstrapIdentity(loadConfiguration().configuration)
-        #expect(identity.memberID == 0x8e9e_05c5_2164_694d)
+        #expect(identity.member == 0x8e9e_05c5_2164_694d)
         #expect(identity.clusterID == 0xcdf8_1819_4e3a_8c32)
     }
 
@@ -35,7 +35,7 @@ import Testing
                     "--name=a", "--initial-advertise-peer-urls=\(a),\(b)",
                     "--initial-cluster=a=\(first),a=\(second)", "--initial-cluster-token=tkn"
                 ).configuration)
-            #expect(identity.memberID == 0x6d59_e59f_633a_a59b)
+            #expect(identity.member == 0x6d59_e59f_633a_a59b)
             #expect(identity.clusterID == 0x752d_26db_9cd2_478b)
         }
     }

@@ -209,7 +209,7 @@ private final class FakeNames: NameService {
             identities.append(identity)
         }
         #expect(Set(identities.map(\.clusterID)).count == 1)
-        #expect(Set(identities.map(\.memberID)).count == 3)
+        #expect(Set(identities.map(\.member)).count == 3)
     }
 
     @Test("start: a member with an identity asks no name server, and keeps the URL it began with")

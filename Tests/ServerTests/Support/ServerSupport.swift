@@ -215,10 +215,11 @@ final class ReplicaRig {
         var settings = ReplicaSettings(
             identity: identity,
             member: MemberRow(
-                id: identity.memberID, name: "m", peerURLs: [], clientURLs: [], role: .voter))
+                id: identity.member.rawValue, name: "m", peerURLs: [], clientURLs: [], role: .voter)
+        )
         settings.initialMembers = initialMembers ?? [settings.member]
         settings.seed = seed
-        settings.incarnation = seed &* 0x9E37_79B9_7F4A_7C15 ^ identity.memberID
+        settings.incarnation = seed &* 0x9E37_79B9_7F4A_7C15 ^ identity.member.rawValue
         adjust(&settings)
         output = RecordedOutput(loopCount: settings.loopCount, status: status)
         inbox = ReplicaInbox(status: status)

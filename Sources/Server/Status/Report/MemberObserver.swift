@@ -136,7 +136,7 @@ final class MemberObserver: Sendable {
     }
 
     func report() -> MemberReport {
-        var report = MemberReport(id: identity.memberID, clusterID: identity.clusterID)
+        var report = MemberReport(id: identity.member.rawValue, clusterID: identity.clusterID)
         report.release = Product.version
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
         report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
@@ -240,10 +240,10 @@ final class MemberObserver: Sendable {
     /// The archive progress to send to peers each second; nil unless this member is the leader or the archive's writer.
     var archiveReport: MemberReport? {
         let progress = metrics.archive.progress ?? .empty
-        guard status.leader == identity.member || progress.writer == identity.memberID else {
+        guard status.leader == identity.member || progress.writer == identity.member.rawValue else {
             return nil
         }
-        return MemberReport(id: identity.memberID, archive: progress)
+        return MemberReport(id: identity.member.rawValue, archive: progress)
     }
 
     /// Records the archive progress that a peer reported.

@@ -3,6 +3,7 @@
 // Why: if two fifths of the small values in a full store are deleted and compacted away, 98 of 100 pages are still in
 // use. Without this, the alarm stays, and no call can change that.
 
+import Raft
 import Storage
 import TestSupport
 import Testing
@@ -201,7 +202,7 @@ import Transport
             Self.wait(rig)
         }
         func alarm(_ action: AlarmRequest.Action) {
-            let member = ReplicaRig.identity.memberID
+            let member = ReplicaRig.identity.member.rawValue
             let request = AlarmRequest(action: action, memberID: member, alarm: .corrupt)
             #expect(Self.isTaken(rig.ask(.alarm(request))))
         }

@@ -2,6 +2,7 @@
 // Belongs here: time passing over a whole member. Never here: leases (ReplicaLeaseTests), Compactor alone.
 // Source: Rules.md C1-C6, M2-M4.
 
+import Raft
 import Storage
 import Testing
 import TestSupport
@@ -272,7 +273,7 @@ import Transport
         #expect(txn(key, "12", and: .deleteRange(DeleteRangeRequest(key: "k0"))) == Self.noSpace)
         #expect(rig.ask(.put("compact_rev_key", "12")) == Self.noSpace)
         let corrupt = AlarmRequest(
-            action: .activate, memberID: ReplicaRig.identity.memberID, alarm: .corrupt)
+            action: .activate, memberID: ReplicaRig.identity.member.rawValue, alarm: .corrupt)
         #expect(isTaken(rig.ask(.alarm(corrupt))))
         #expect(txn(key, "13") == .failure(EtcdError.corrupt.status))
     }
@@ -300,7 +301,7 @@ import Transport
     @Test("quota: an alarm that an operator raised, or raised too, is theirs to clear")
     func quotaAndOperator() throws {
         let rig = try full()
-        let member = ReplicaRig.identity.memberID
+        let member = ReplicaRig.identity.member.rawValue
         let raise = AlarmRequest(action: .activate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(raise))))
         try freeSpace(in: rig)
@@ -318,7 +319,7 @@ import Transport
         rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.status.alarmKinds == 1 << 1)
-        let member = ReplicaRig.identity.memberID
+        let member = ReplicaRig.identity.member.rawValue
         let clear = AlarmRequest(action: .deactivate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(clear))))
         #expect(rig.status.alarmKinds == 0)
@@ -416,7 +417,7 @@ import Transport
         for number in 0..<20 { _ = rig.ask(.put("k", "\(number)", lease: 5)) }
         #expect(isTaken(rig.ask(.compact(CompactionRequest(revision: 10)))))
         func alarm(_ action: AlarmRequest.Action) {
-            let member = ReplicaRig.identity.memberID
+            let member = ReplicaRig.identity.member.rawValue
             let request = AlarmRequest(action: action, memberID: member, alarm: .corrupt)
             #expect(isTaken(rig.ask(.alarm(request))))
         }

@@ -40,7 +40,7 @@ import Testing
         #expect(member.accept(order) == nil)
         #expect(member.isInitialMember)
         let stored = try #require(try directory.identity())
-        #expect(stored.identity.memberID == 1)
+        #expect(stored.identity.member == 1)
         #expect(stored.initialMembers.map(\.id) == [1, 2])
         #expect(try search(directory) == nil)
     }

@@ -73,7 +73,9 @@ import Testing
         switch try word(of: directory, to: id) {
         case .agrees, .running: return false
         case .alreadyParticipated:
-            #expect(BootstrapError(.alreadyParticipated, to: id) == .alreadyBootstrapped(id))
+            let member = MemberID(id)
+            #expect(
+                BootstrapError(.alreadyParticipated, to: member) == .alreadyBootstrapped(member))
             return true
         case let other:
             Issue.record("\(other)")

@@ -3,6 +3,7 @@
 // request does (ExecutorTests).
 // Source: Compatibility.md, "Limits"; Architecture.md, "The write path", 3.
 
+import Raft
 import Storage
 import Testing
 import TestSupport
@@ -207,7 +208,7 @@ import TestSupport
         #expect(rig.status.isCorrupt)
         // And neither does any where an operator has ended the alarm, and compaction tries again
         let alarm = AlarmRequest(
-            action: .deactivate, memberID: ReplicaRig.identity.memberID, alarm: .corrupt)
+            action: .deactivate, memberID: ReplicaRig.identity.member.rawValue, alarm: .corrupt)
         #expect(Self.isTaken(rig.ask(.alarm(alarm))))
         for _ in 0..<3 { put(after: pause) }
         let failures = rig.output.reports.count {

@@ -2,6 +2,7 @@
 // Belongs here: one member stepped by hand. Never here: what a request checks (ExecutorClusterTests).
 // Source: Rules.md K5; Replication.md, "Membership"; Schema.upgrade.
 
+import Raft
 import Storage
 import Testing
 import TestSupport
@@ -39,7 +40,7 @@ import TestSupport
         let rig = try ReplicaRig.started()
         let put = rig.send(.put("a", "1"))
         let remove = rig.send(
-            .memberRemove(MemberRemoveRequest(id: ReplicaRig.identity.memberID)))
+            .memberRemove(MemberRemoveRequest(id: ReplicaRig.identity.member.rawValue)))
         let add = rig.send(Self.addLearner)
         rig.settle()
         guard case .response? = rig.output.outcome(of: put),

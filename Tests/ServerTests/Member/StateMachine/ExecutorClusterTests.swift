@@ -14,7 +14,7 @@ import Testing
 final class ClusterRig {
     let rig: ExecutorRig
     var view = ClusterView()
-    static let own = ReplicaRig.identity.memberID
+    static let own = ReplicaRig.identity.member.rawValue
 
     /// The leader, and others with the roles given: ids 1, 2, … and all of them started.
     init(others: [MemberRow.Role], settings: ExecutorSettings = ExecutorSettings()) throws {
