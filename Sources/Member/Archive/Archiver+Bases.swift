@@ -90,7 +90,7 @@ extension Archiver {
             }
         }
         var manifest = BaseManifest(
-            writer: settings.member, isOrdered: true, baseRequests: requests)
+            writer: settings.member.rawValue, isOrdered: true, baseRequests: requests)
         let chains = try ArchiveChain.list(in: store, tailOnly: true)
         manifest.predecessors = try predecessors(among: chains)
         manifest.followsRollback = open.followsRollback
@@ -140,7 +140,7 @@ extension Archiver {
 
     private func finish(_ upload: BaseUpload, at context: StepContext) throws(ArchiveError) -> Bool
     {
-        guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
+        guard let tail = chain?.tail, tail.cursor >= upload.end.logIndex, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
         // Check the chain first. If the archive's volume was unmounted, the manifest would be written to the empty

@@ -46,7 +46,7 @@ extension Archiver {
             case .uncommitted: return
             case .ahead where !context.isSoleVoter:
                 // Wait longer for a chain of an older release: other members may share it and be ahead of this member.
-                let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
+                let isShared = settings.member != .nobody && candidate.origin?.isOrdered == false
                 let since = context.hasLeader ? chainAheadSince ?? context.now : context.now
                 chainAheadSince = since
                 guard context.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds
@@ -75,7 +75,7 @@ extension Archiver {
         // is contested, or if this process wrote it and shows no sign of a VM revert. Lag explains them if each member
         // writes its own chain and this member is not the sole voter.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
-            settings.member == 0 || context.isSoleVoter
+            settings.member == .nobody || context.isSoleVoter
         {
             rollbackSecond = second
         }
@@ -89,7 +89,7 @@ extension Archiver {
 
     /// Reports a gap, once, if the destination has no base of the chain that the cluster has recorded as its own.
     private func reportIfMissing(_ record: ArchiveRecord, among chains: [ArchiveChain]) {
-        if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
+        if settings.member == .nobody, !record.chain.isEmpty, missingChain != record.chain,
             !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
         {
             missingChain = record.chain
@@ -135,14 +135,14 @@ extension Archiver {
         let name = unstartedChain ?? ChainName(timeline: timeline, created: second, nonce: nonce())
         unstartedChain = name
         for folder in [""] + ChainName.folders { try store.createFolder(name.path + folder) }
-        try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
+        try WriterMark(token: token, writer: settings.member.rawValue).write(to: name, in: store)
         let state = pages.committedState
         let end = ArchivePosition(
             index: state.index, hash: state.databaseHash, revision: state.header.revision,
             second: try label(of: state.header.revision).second)
         suspend()
         chain = OpenChain(
-            tail: LogTail(chain: name, end: end, cursor: state.index), isClaimed: true,
+            tail: LogTail(chain: name, end: end, cursor: state.logIndex), isClaimed: true,
             followsRollback: followsRollback)
         unstartedChain = nil
         report(.started(name))
@@ -180,7 +180,8 @@ extension Archiver {
         chain?.isClaimed = false
         // Write the token before listing, so that a writer that begins an upload after the listing sees the token.
         if claiming {
-            try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
+            try WriterMark(token: token, writer: settings.member.rawValue).write(
+                to: name, in: store)
         }
         let found = try ArchiveChain(name, in: store, tailOnly: true)
         guard !hasBase || !found.bases.isEmpty else { throw missing }

@@ -17,8 +17,8 @@ package struct ArchiverSettings: Sendable {
     package var bytesPerSecond: Int64?
     /// The archive's location, in the form that command-line tools accept.
     package var destination = ""
-    /// This member's ID if it writes its own chain; 0 if successive leaders write a shared chain.
-    package var member: UInt64 = 0
+    /// This member's ID if it writes its own chain; `nobody` if successive leaders write a shared chain.
+    package var member = MemberID.nobody
     /// When this process started, in seconds since 1970.
     package var startSecond: Int64 = 0
     // Only tests and the simulator lower these sizes.
@@ -180,7 +180,7 @@ package final class Archiver {
             return request
         }
         guard chain?.base != nil, let name = chain?.name.text else { return nil }
-        guard settings.member == 0 else {
+        guard settings.member == .nobody else {
             return record.hasMemberChains ? nil : ArchiveRequest(.registerMemberChain)
         }
         guard (record.location, record.chain) != (settings.destination, name) else { return nil }
@@ -231,9 +231,9 @@ package final class Archiver {
 
     /// Buffers new entries and writes a segment if one is due; returns true if more entries are waiting.
     private func archiveLog(at context: StepContext, isUrgent: Bool) throws(ArchiveError) -> Bool {
-        var committed = pages.committedState.index
+        var committed = pages.committedState.logIndex
         #if SIMULATION
-            if ServerBug.archivesUncommitted.isPlanted { committed = log.lastIndex }
+            if ServerBug.archivesUncommitted.isPlanted { committed = LogIndex(log.lastIndex) }
         #endif
         let isContiguous = try chain?.tail.collect(
             from: log, through: committed, bytesMax: settings.segmentBytes, clock: second)

@@ -4,14 +4,15 @@
 // writer saw, and where they ended. If a listed chain has grown since, it was written concurrently with the base's
 // chain, whatever the clocks say. A timeline is a cluster's history since its bootstrap or restore.
 
+package import Raft
 internal import Storage
 
 extension ArchiveChain {
     /// Chains that do not list each other count as concurrent only if they overlap for longer than this (clock skew).
     private static let overlapSecondsMin: Int64 = 2
 
-    /// The ID of the member that writes this chain with `--martlet-backup-from=member`; 0 if leaders share it.
-    package var writer: UInt64 { origin?.writer ?? claimant }
+    /// The ID of the member that writes this chain with `--martlet-backup-from=member`; `nobody` if shared.
+    package var writer: MemberID { MemberID(origin?.writer ?? claimant) }
 
     /// Whether this chain began after `other` had ended.
     package func supersedes(_ other: ArchiveChain) -> Bool {

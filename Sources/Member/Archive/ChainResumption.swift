@@ -29,12 +29,12 @@ enum ChainResumption {
         }
         #if SIMULATION
             if ServerBug.archiveResumeSkips.isPlanted {
-                self = .continues(LogTail(chain: chain, end: end, cursor: state.index))
+                self = .continues(LogTail(chain: chain, end: end, cursor: state.logIndex))
                 return
             }
         #endif
         guard state.databaseHash != end.hash else {
-            self = .continues(LogTail(chain: chain, end: end, cursor: state.index))
+            self = .continues(LogTail(chain: chain, end: end, cursor: state.logIndex))
             return
         }
         guard let summary = try Self.summary(at: end.index, in: log) else {
@@ -42,7 +42,7 @@ enum ChainResumption {
             return
         }
         let tail = LogTail(
-            chain: chain, end: end, cursor: end.index, isInBatch: summary.isContinued)
+            chain: chain, end: end, cursor: LogIndex(end.index), isInBatch: summary.isContinued)
         self = summary.databaseHash == end.hash ? .continues(tail) : .diverged
     }
 

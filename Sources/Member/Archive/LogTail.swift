@@ -13,7 +13,7 @@ struct LogTail {
     /// The last segment written by `write`; nil if there is none, or retention has removed it.
     private(set) var lastSegment: SegmentName?
     /// The index of the last entry read from the log.
-    private(set) var cursor: UInt64
+    private(set) var cursor: LogIndex
     private var entries: [ArchivedEntry] = []
     private var byteCount = 0
     /// The state after the last buffered entry; `end` if the buffer is empty.
@@ -22,7 +22,7 @@ struct LogTail {
     private var isInBatch: Bool
 
     /// - Parameter cursor: reading starts after this index; entries between `end` and `cursor` must change no pages.
-    init(chain: ChainName, end: ArchivePosition, cursor: UInt64, isInBatch: Bool = false) {
+    init(chain: ChainName, end: ArchivePosition, cursor: LogIndex, isInBatch: Bool = false) {
         (self.chain, self.end, self.cursor) = (chain, end, cursor)
         (newest, self.isInBatch) = (end, isInBatch)
     }
@@ -42,15 +42,16 @@ struct LogTail {
 
     /// Buffers durable entries up to index `last` or until the buffer is full; returns false if the next entry is gone.
     mutating func collect(
-        from log: LogStore, through last: UInt64, bytesMax: Int, clock: Int64
+        from log: LogStore, through last: LogIndex, bytesMax: Int, clock: Int64
     ) throws(ArchiveError) -> Bool {
         do throws(StorageError) {
             while cursor < last, !isFull(bytesMax: bytesMax) {
-                let end = min(last, cursor + UInt64(ArchiveSegment.entriesMax - entries.count))
+                let end = min(last, cursor.advanced(by: ArchiveSegment.entriesMax - entries.count))
                 guard
                     let read = try log.entries(
-                        from: cursor + 1, through: end, maxBytes: bytesMax - byteCount)
-                else { return cursor + 1 >= log.firstIndex }
+                        from: cursor.next.rawValue, through: end.rawValue,
+                        maxBytes: bytesMax - byteCount)
+                else { return cursor.next >= LogIndex(log.firstIndex) }
                 for entry in read { try add(entry, clock: clock) }
             }
             return true
@@ -63,7 +64,7 @@ struct LogTail {
 
     private mutating func add(_ entry: LogEntry, clock: Int64) throws(StorageError) {
         let changes = try Entry(entry).pageChanges
-        cursor = entry.index
+        cursor = LogIndex(entry.index)
         guard let changes, let summary = changes.withUnsafeBytes({ EntrySummary($0) }),
             summary.databaseHash != newest.hash || summary.isContinued || isInBatch
         else { return }

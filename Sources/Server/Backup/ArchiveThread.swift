@@ -68,7 +68,7 @@ final class ArchiveThread: @unchecked Sendable {
             retentionSeconds: backup.retention.components.seconds,
             bytesPerSecond: backup.bytesPerSecond)
         (settings.destination, settings.member) = (
-            backup.archiveLocation, backup.source == .member ? member.rawValue : 0
+            backup.archiveLocation, backup.source == .member ? member : .nobody
         )
         metrics.monitor.withLock { [settings] in
             $0.assume(rpoMilliseconds: settings.rpoMilliseconds)

@@ -93,7 +93,7 @@ final class ModelCluster {
         var settings = ArchiverSettings(
             rpoMilliseconds: Self.rpoMilliseconds, retentionSeconds: Self.retentionSeconds)
         (settings.destination, settings.member) = (
-            place.location, isPerMember ? world.ids[member] : 0
+            place.location, isPerMember ? MemberID(world.ids[member]) : .nobody
         )
         settings.startSecond = clocks.read(member).second
         let archiver = Archiver(
