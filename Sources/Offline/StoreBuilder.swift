@@ -5,6 +5,7 @@
 
 internal import Bolt
 package import Member
+package import Raft
 package import Storage
 
 /// A new store under construction, durable after `finish`; confined to one thread.
@@ -145,7 +146,7 @@ package final class StoreBuilder: TableTarget {
     ///   - seed: for the new log's salt.
     ///   - termMin: a lower bound for this member's current term; it may differ between members.
     package func finish(
-        _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
+        _ identity: StoredIdentity, seed: UInt64, termMin: Term = .zero
     ) throws(CommandError) {
         try closeDatabase()
         try withStorageErrors(in: path) { () throws(StorageError) in
@@ -153,9 +154,9 @@ package final class StoreBuilder: TableTarget {
                 disk: disk, directory: directory.logPath,
                 options: LogOptions(salt: seed, segmentBytes: segmentBytes))
             try log.alignAfterSnapshot(index: index, term: term)
-            if termMin > term {
+            if termMin > Term(term) {
                 _ = try log.append(
-                    [], hardState: LogHardState(term: termMin, vote: 0, commit: index))
+                    [], hardState: LogHardState(term: termMin.rawValue, vote: 0, commit: index))
                 while try log.flush() != nil {}
             }
             try directory.setIdentity(identity)

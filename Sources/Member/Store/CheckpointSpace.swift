@@ -96,11 +96,11 @@ struct CheckpointSpace {
     /// Releases checkpointed log, except for the part retained for lagging members and the archive.
     ///
     /// Nothing is retained on a nearly full disk. A single-node cluster retains log only for the archive.
-    func release(_ log: LogStore, through index: UInt64) {
+    func release(_ log: LogStore, through index: LogIndex) {
         let kept = isLow || isFull || isSingleNode ? 0 : retainedBytes
-        var last = log.releasableIndex(upTo: index, keepingBytes: kept)
+        var last = log.releasableIndex(upTo: index.rawValue, keepingBytes: kept)
         if let hold, !isLow, !isFull, hold.first.rawValue <= last {
-            let overdue = log.releasableIndex(upTo: index, keepingBytes: hold.bytesMax)
+            let overdue = log.releasableIndex(upTo: index.rawValue, keepingBytes: hold.bytesMax)
             last = min(last, max(overdue, max(hold.first.rawValue, 1) - 1))
         }
         log.release(through: last)

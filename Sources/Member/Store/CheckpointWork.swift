@@ -248,7 +248,7 @@ package final class CheckpointWork: @unchecked Sendable {
     func checkSpace() {
         do throws(StorageError) {
             guard try CheckpointSpace.check(at: pages, log, access: withSpace) else { return }
-            releaseLog(through: pages.checkpointState.index)
+            releaseLog(through: pages.checkpointState.logIndex)
         } catch {
             note(error)
         }
@@ -260,7 +260,7 @@ package final class CheckpointWork: @unchecked Sendable {
     func begin() {
         precondition(running == nil, "a checkpoint runs already")
         // This checkpoint may run out of space, so first release the log that the previous checkpoint covers.
-        if withSpace({ $0.isFull }) { releaseLog(through: pages.checkpointState.index) }
+        if withSpace({ $0.isFull }) { releaseLog(through: pages.checkpointState.logIndex) }
         do throws(StorageError) {
             running = try beginWithIntent()
         } catch {
@@ -305,7 +305,7 @@ package final class CheckpointWork: @unchecked Sendable {
             running.intentIsDurable()
             #if SIMULATION
                 if ServerBug.logReleasedAtIntent.isPlanted {
-                    releaseLog(through: running.target.index)
+                    releaseLog(through: running.target.logIndex)
                 }
             #endif
         }
@@ -325,7 +325,7 @@ package final class CheckpointWork: @unchecked Sendable {
         withSpace { $0.succeeded() }
         let pinnedBytes = pages.overlayBytes - pages.dirtyBytes
         withShared { $0.pinnedBytes = pinnedBytes }
-        releaseLog(through: running.target.index)
+        releaseLog(through: running.target.logIndex)
         report(.written(index: running.target.logIndex, pageCount: running.pageCount))
         finish(.pages)
     }
@@ -348,7 +348,7 @@ package final class CheckpointWork: @unchecked Sendable {
         return withSpace { $0.mayTry(hasFreeSpace: hasFreeSpace) }
     }
 
-    private func releaseLog(through index: UInt64) {
+    private func releaseLog(through index: LogIndex) {
         let space = withSpace { $0 }
         space.release(log, through: index)
         notify(.logReleased(before: LogIndex(log.firstIndex)))

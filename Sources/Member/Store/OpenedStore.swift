@@ -73,19 +73,17 @@ package struct OpenedStore {
                 reason: "it \(end), but the database is at entry \(checkpoint) "
                     + "(is its disk mounted?)")
         }
-        let committed = max(
-            min(recovered.hardState.commit, recovered.lastIndex), pages.recoveryIndex ?? 0,
-            checkpoint)
-        var first = checkpoint + 1
+        let known = min(recovered.hardState.commit, recovered.lastIndex)
+        let committed = LogIndex(max(known, pages.recoveryIndex ?? 0, checkpoint))
+        var first = LogIndex(checkpoint).next
         #if SIMULATION
-            if ServerBug.redoSkipsEntry.isPlanted, first < committed { first += 1 }
+            if ServerBug.redoSkipsEntry.isPlanted, first < committed { first = first.next }
         #endif
         if try Self.redo(log, pages, from: first, through: committed) { try pages.finishRecovery() }
         let rest = try Self.read(
-            log, from: pages.committedState.index + 1, through: recovered.lastIndex)
+            log, from: pages.committedState.logIndex.next, through: LogIndex(recovered.lastIndex))
         entries = try rest.map { (entry) throws(StorageError) in try Entry(entry) }
-        base = EntryID(
-            term: Term(pages.committedState.term), index: pages.committedState.logIndex)
+        base = EntryID(term: Term(pages.committedState.term), index: pages.committedState.logIndex)
         incarnation = try LoopStore(pages: pages) { _ in }.incarnation()
     }
 
@@ -122,7 +120,7 @@ package struct OpenedStore {
     /// (`Replica.applyUnlessCorrupt`).
     /// - Returns: whether replay reached `last`. A batch whose entries continue beyond `last` is not applied here.
     private static func redo(
-        _ log: LogStore, _ pages: PageStore, from first: UInt64, through last: UInt64
+        _ log: LogStore, _ pages: PageStore, from first: LogIndex, through last: LogIndex
     ) throws(StorageError) -> Bool {
         var next = first
         var parts = BatchParts()
@@ -136,7 +134,7 @@ package struct OpenedStore {
                     pages.discard(after: pages.committedState.index)
                     return false
                 }
-                next = entry.index + 1
+                next = LogIndex(entry.index).next
             }
         }
         return true
@@ -152,18 +150,19 @@ package struct OpenedStore {
     }
 
     private static func read(
-        _ log: LogStore, from first: UInt64, through last: UInt64
+        _ log: LogStore, from first: LogIndex, through last: LogIndex
     ) throws(StorageError) -> [LogEntry] {
         var entries: [LogEntry] = []
-        while first + UInt64(entries.count) <= last {
-            entries += try part(of: log, from: first + UInt64(entries.count), through: last)
+        while first.advanced(by: entries.count) <= last {
+            entries += try part(of: log, from: first.advanced(by: entries.count), through: last)
         }
         return entries
     }
 
     private static func part(
-        of log: LogStore, from first: UInt64, through last: UInt64
+        of log: LogStore, from first: LogIndex, through last: LogIndex
     ) throws(StorageError) -> [LogEntry] {
+        let (first, last) = (first.rawValue, last.rawValue)
         guard let part = try log.entries(from: first, through: last, maxBytes: partBytesMax),
             !part.isEmpty
         else {

@@ -4,6 +4,7 @@
 internal import Bolt
 internal import Etcd
 package import Member
+package import Raft
 package import Storage
 
 /// A stopped etcd member; this object keeps the database locked, so that etcd cannot start.
@@ -18,7 +19,7 @@ package final class EtcdMember {
     /// Whether the database has applied entries that the WAL does not have.
     let isAheadOfLog: Bool
     /// The highest Raft term that the member has persisted.
-    package var term: UInt64 { start.term }
+    package var term: Term { Term(start.term) }
     /// Where a cluster that adopts this member's data continues its log.
     private let start: LogStart
     private let store: EtcdStore

@@ -11,6 +11,7 @@
 
 internal import Etcd
 package import Member
+package import Raft
 package import Storage
 
 /// The files of an in-place migration.
@@ -173,7 +174,7 @@ package struct MigrationFiles: Sendable {
     ///
     /// - Parameter termMin: this member's own term under etcd; Raft then raises any lower term of other members to it.
     package func install(
-        _ image: MigrationImage, identity: Identity, termMin: UInt64, seed: UInt64
+        _ image: MigrationImage, identity: Identity, termMin: Term, seed: UInt64
     ) throws(CommandError) {
         let database = try MartletImage(try InputFile(imagePath(image)))
         let builder = try StoreBuilder(in: directory)

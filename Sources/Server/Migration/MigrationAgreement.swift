@@ -60,7 +60,7 @@ struct MigrationAgreement {
     /// - Returns: the elapsed time, formatted for the log.
     func run(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        termMin: UInt64 = 0, makeImage: () throws(CommandError) -> MigrationImage,
+        termMin: Term = .zero, makeImage: () throws(CommandError) -> MigrationImage,
         bootstrapped: () throws(CommandError) -> Void = {}
     ) throws(CommandError) -> String {
         let agreed = try agree(identity, members: members, from: state, makeImage: makeImage)
@@ -109,7 +109,7 @@ struct MigrationAgreement {
 
     /// Initializes the data directory as a member of the bootstrapped cluster.
     private func apply(
-        _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: UInt64
+        _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: Term
     ) throws(CommandError) {
         var generator = SystemRandomNumberGenerator()
         if let image = state.image, image.digest == state.finalDigest {
