@@ -13,7 +13,7 @@
         case versionNotReset
         /// Each put gives the key a new create revision.
         case createRevisionMoves
-        /// A snapshot is installed without being verified against the local database.
+        /// A snapshot is installed without checking its database hash, or whether a local checkpoint has overtaken it.
         case snapshotNotProved
         /// Log entries are released before a checkpoint covers them.
         case logReleasedEarly
@@ -29,7 +29,7 @@
         case compactionCutShort
         /// A compaction removes a tombstone at exactly the compaction revision (etcd-io/etcd#17780, #18089, #19179).
         case newestDeletionCompacted
-        /// A writer connection with a stale cache is accepted; this matters only together with `ServerBug.staleCache`.
+        /// The writer connection stays valid when its page cache goes stale; only `ServerBug.staleCache` reuses it.
         case staleCache
         /// Pages of the committed state are freed from memory as soon as the tip has newer versions of them.
         case committedNotKept

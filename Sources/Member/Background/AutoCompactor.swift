@@ -13,7 +13,7 @@ struct AutoCompactor: Sendable {
     private let mode: AutoCompaction
     /// Revisions sampled in periodic mode, oldest first; ten per compaction interval.
     private var samples: [Int64] = []
-    /// The compaction target from the last sample, until `takeDue` consumes it.
+    /// The revision to compact to, chosen when the latest sample was taken; `takeDue` clears it.
     private var candidate: Int64?
     /// The earliest time of the next compaction.
     private var nextCompaction = Tick(milliseconds: 0)
@@ -64,7 +64,7 @@ struct AutoCompactor: Sendable {
         guard target > compacted, target > 0, now >= nextCompaction else { return nil }
         if case .periodic = mode {
             // Compact again at the tenth sample from now. This call may run slightly after a sample, so subtract half
-            // an interval, or the compaction would slip to the eleventh.
+            // the time between samples, or the compaction would slip to the eleventh.
             nextCompaction = now.advanced(
                 milliseconds: interval * Self.samplesPerInterval - interval / 2)
         }

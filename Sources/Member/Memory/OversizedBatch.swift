@@ -1,9 +1,9 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
-// Belongs here: waiting, a snapshot, or accepting it. Never here: measuring a batch (Replica+Memory.swift).
+// Belongs here: whether to wait, fetch a snapshot, accept or refuse. Never here: measuring (Replica+Memory.swift).
 // Source: Memory.md, "Members with different limits".
-// The follower waits for the other members to commit the batch, and then skips it by fetching a snapshot. If they lack
-// a quorum, the follower accepts the batch after all, unless that would kill it. A large batch spans several entries,
-// which commit one by one, so only a snapshot with the batch proves that the others could commit all of it.
+// The follower waits for the others to commit the batch, and then catches up from a snapshot. If they have no quorum
+// without it, it accepts a batch of up to `MemoryBudget.oversizedBatchBytes`. A large batch spans several entries that
+// commit one by one, so committing one of them proves too little: only a snapshot shows that the whole batch committed.
 
 internal import Raft
 
@@ -11,14 +11,14 @@ internal import Raft
 package struct OversizedBatch {
     package enum Decision: Sendable {
         case wait, fetchSnapshot, accept
-        /// The quorum needs this member, but the batch does not fit into its whole memory.
+        /// The quorum needs this member, but the batch exceeds even `MemoryBudget.oversizedBatchBytes`.
         case refuse
     }
 
     private var entry: EntryID
     private var commit: LogIndex
     private let since: Tick
-    /// How many snapshots have turned out to lack the batch, counted from the last advance of `commit`.
+    /// The number of snapshots that were offered but ended before the batch, since `commit` last advanced.
     private var uselessSnapshots = 0
     private(set) var decision: Decision?
 
@@ -26,7 +26,7 @@ package struct OversizedBatch {
         (self.entry, self.commit, since) = (entry, commit, now)
     }
 
-    /// Whether `next` belongs to this batch (same term, index at most one past `entry`); if so, records it.
+    /// Records `next` and `commit` and returns true, unless `next` is in another term or more than one past `entry`.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
         if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }

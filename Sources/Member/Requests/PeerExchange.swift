@@ -13,17 +13,17 @@ package struct ForwardedRequest: Sendable {
     /// The body as the client sent it; see `ReplicaRequest.encoded`.
     var encoded: [UInt8] = []
     var principal = Principal.anonymous
-    /// The properties of the same names in `ReplicaRequest`, as set by the forwarding member.
+    /// This and the next four properties are copied from the forwarding member's `ReplicaRequest`.
     var isLightlyLoaded = false
     var isFence = false
     var isRetry = false
     var isBurst = false
     var siblingCount: UInt8 = 0
-    /// Whether the request may go only to a peer that refuses requests sent in another term.
+    /// Whether the request may be forwarded only to a peer that checks its term.
     ///
-    /// The sender may resend it in a later term. A peer without that check could then execute it a second time.
+    /// Such a peer refuses it outside `sent.term`. Otherwise, resending it in a later term could execute it twice.
     package var needsTermCheck = false
-    /// The sender's term, and the newest read round that it has seen but not yet acknowledged.
+    /// The sender's term, and the read round that this request acknowledges; the round is zero if there is none.
     var sent = SenderState()
 }
 

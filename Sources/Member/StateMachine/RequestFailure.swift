@@ -6,7 +6,7 @@ package import Storage
 
 /// Why a request was not executed.
 package enum RequestFailure: Error, Equatable, Sendable {
-    /// The request is refused; its batch is unaffected, unless the request had already changed keys.
+    /// The request is refused; its batch continues, or is discarded if the request had already changed keys.
     case refused(EtcdError)
     /// The store failed: the whole batch is discarded, and for some errors the process stops.
     case store(StorageError)

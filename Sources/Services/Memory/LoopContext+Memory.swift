@@ -26,7 +26,7 @@ extension LoopContext {
         }
     }
 
-    /// Charges an already admitted HTTP request for as long as the result is retained; nil for a tiny request.
+    /// Charges an already admitted HTTP request until the returned charge is released; nil for a tiny request.
     package func charge(request bytes: Int) -> MemoryCharge? {
         bytes > ClientMemory.tinyBytesMax ? MemoryCharge(bytes, to: memory.shared) : nil
     }
@@ -41,7 +41,7 @@ extension LoopContext {
         return MemoryCharge(bytes, to: memory.shared, isLongLived: true)
     }
 
-    /// Whether metrics or a status report fit in memory; both have priority over reads, to help diagnose a shortage.
+    /// Whether a metrics or status response fits in memory; these have priority over reads, to help diagnose shortages.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
         memory.shared.record(.requestRefused, client: client)

@@ -148,7 +148,7 @@ public struct AuthTable {
 
     /// Enables or disables authentication.
     ///
-    /// In format 1, enabling it also changes the stored format number (`Schema.formatVersionWithAuth`).
+    /// In format 1, this also sets `format` in `meta` to 2 if enabled and to 1 if not; both numbers mean format 1.
     public func setEnabled(_ isEnabled: Bool) throws(StorageError) {
         if isEnabled {
             try meta.set(.authEnabled, to: 1)

@@ -1,7 +1,7 @@
 // ValueReference.swift: the header of an encoded value in `log.val`.
 // Belongs here: the header's layout and parsing. Never here: compression (ValueCodec.swift).
-// Source: Docs.docc/Values.md. An encoded value is this header plus a delta against a base (a full value). It is stored
-// as TEXT and a plain value as a BLOB, so both fit one column, and `typeof` tells them apart without reading them.
+// Source: Docs.docc/Values.md. An encoded value is this header plus a delta against a base (a full value). Encoded
+// values are stored as TEXT and plain values as BLOB, so SQL's `typeof` tells them apart without reading their bytes.
 
 /// The header that precedes the delta in an encoded value.
 struct ValueReference: Equatable {
@@ -43,14 +43,14 @@ extension ValueReference {
         .corrupt(file: "db", offset: 0, reason: "an encoded value \(reason)")
     }
 
-    /// An SQL expression from which `Statement.valueByteCount` gets a value's length, without reading a plain value.
+    /// An SQL expression for `Statement.valueByteCount` that yields a plain value's length, or an encoded value itself.
     static func sizeColumn(_ column: String) -> String {
         "CASE typeof(\(column)) WHEN 'text' THEN \(column) ELSE length(\(column)) END"
     }
 }
 
 extension Statement {
-    /// The decoded length of a value, from a column that holds the stored value or its `ValueReference.sizeColumn`.
+    /// The decoded length of a value; the query must select either the stored value or `ValueReference.sizeColumn`.
     @inline(__always)
     func valueByteCount(_ column: Int32) -> Int {
         switch storageClass(column) {
