@@ -41,9 +41,16 @@ enum V2JSON {
 
     /// The length of `text` in a response, without the quotes.
     static func escapedCount(_ text: [UInt8]) -> Int {
-        var json = JSONWriter(.go)
-        json.string(utf8: text)
-        return json.bytes.count - 2
+        // Escaping in parts avoids a copy of up to six times the text.
+        var (count, start, part) = (0, 0, [UInt8]())
+        while start < text.count {
+            var end = min(start + 4096, text.count)
+            for _ in 0..<3 where end < text.count && UTF8.isContinuation(text[end]) { end += 1 }
+            text[start..<end].withUnsafeBufferPointer { JSONText.escape($0, style: .go, to: &part) }
+            (count, start) = (count + part.count, end)
+            part.removeAll(keepingCapacity: true)
+        }
+        return count
     }
 }
 

@@ -260,4 +260,11 @@ private struct TreeRig {
         }
         #expect(try response("/a", isCurrent: false) == nil)
     }
+
+    @Test("the escaped length is exact wherever a scalar begins", arguments: 0..<12)
+    func escapedLength(offset: Int) {
+        let unit = Array("🎈<\u{2028}".utf8) + [0x80, 0x80, 0x80]
+        let text = Array(repeating: 0x61, count: offset) + repeatElement(unit, count: 900).joined()
+        #expect(V2JSON.escapedCount(text) == offset + 900 * (4 + 5 * 6))
+    }
 }
