@@ -91,8 +91,8 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         writer, other, bare = cluster.members
         cluster.hand_over(writer)
         wait_until(lambda: "archive" in findings(cluster.endpoints), "the finding")
-        done = martlet("backup", "check", f"--endpoints={other.endpoint}")
-        assert f"{bare.name} lacks --martlet-backup-continuous" in done.stderr
+        refused("backup", "check", f"--endpoints={other.endpoint}",
+                saying=f"{bare.name} lacks --martlet-backup-continuous")
         revision = put_archived(cluster.client(writer), tmp_path, b"/a")
         wait_until(lambda: all(metric(member, "revision") == revision and metric(member, "lag_seconds") < 1
                                for member in cluster.members), "all members know the archive's revision")

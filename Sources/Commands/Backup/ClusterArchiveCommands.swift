@@ -130,10 +130,10 @@ struct ClusterArchiveCommands {
                     + "a copy of the cluster may write there"
             )
         }
-        for name in try membersWithoutFlags() {
-            Console.warn(
-                "martlet: \(name) lacks --martlet-backup-continuous: nothing is archived while it leads"
-            )
+        let lacking = try membersWithoutFlags().map { "\($0) lacks --martlet-backup-continuous" }
+        guard lacking.isEmpty else {
+            throw .refused(
+                "\(lacking.joined(separator: "; ")): nothing is archived while such a member leads")
         }
         output.printLine(
             "the change reached \(location) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
