@@ -106,7 +106,8 @@ struct PeerTLSTests {
         "host name: a wildcard with one dot counts, and a final dot does not, as in Go",
         arguments: [
             ("etcd-0.etcd", "*.etcd"), ("etcd-0.etcd.", "*.etcd"), ("etcd-0.etcd.", "etcd-0.etcd"),
-            ("etcd-0.etcd.ns.svc.", "*.etcd.ns.svc"),
+            ("etcd-0.etcd.ns.svc.", "*.etcd.ns.svc"), ("db_1.example.test", "*.example.test"),
+            ("db.my_net.test", "*.my_net.test"),
         ])
     func hostNamesOfServices(host: String, certified: String) throws {
         let certificates = try TestCertificates()
@@ -133,6 +134,31 @@ struct PeerTLSTests {
         #expect(error.description.contains("hostname mismatch"))
         try one.stop()
         try two.stop()
+    }
+
+    @Test("host name: a pattern covers what it covers in Go, and nothing else")
+    func hostNamePatterns() {
+        let covered = [
+            ("DB_1.x.y", "*.X.y"), ("_a.x", "*.x"), ("a-.x.", "*.x"), ("a.x.", "a.x."),
+            ("a$.x", "A$.x"), ("*", "*"),
+        ]
+        for (host, pattern) in covered {
+            #expect(
+                CertificateRules.matches(host, pattern: pattern), "\(host) \(pattern)")
+        }
+        let uncovered = [
+            ("a", "*"), ("x", "*.x"), (".x", "*.x"), (".x", "a.x"), ("a.b.x", "*.x"),
+            ("a.b.x", "*.*.x"),
+            ("a.b.x", "a.*.x"), ("ab.x", "a*.x"), ("-a.x", "*.x"), ("a$.x", "*.x"),
+            ("a$.x.", "a$.x"),
+            ("a.x", "a.x."), ("a.x.", "*.x."), ("a.x..", "*.x"), ("a.x", "a.x\0.y"), ("", ""),
+            (".", "."),
+            ("\u{212A}.x", "k.x"),
+        ]
+        for (host, pattern) in uncovered {
+            #expect(
+                !CertificateRules.matches(host, pattern: pattern), "\(host) \(pattern)")
+        }
     }
 
     @Test("host name: the common name of a certificate does not count")

@@ -174,28 +174,12 @@ public final class PeerTLS: Sendable {
             commonNames: configuration.allowedCommonNames,
             hostnames: configuration.allowedHostnames)
         if let fault = rules.fault(of: ssl) { return fault }
+        // The source address is checked only if that needs no DNS.
         guard !configuration.skipClientSANVerification, let remoteIP,
-            hasOnlyAddresses(certificate), X509_check_ip_asc(certificate, remoteIP, 0) != 1
+            CertificateRules.names(GEN_DNS, in: certificate).isEmpty,
+            !CertificateRules.names(GEN_IPADD, in: certificate).isEmpty,
+            X509_check_ip_asc(certificate, remoteIP, 0) != 1
         else { return nil }
         return "its certificate is not for \(remoteIP), where it connects from"
-    }
-
-    /// Whether the certificate has IP addresses but no DNS names, so the source address can be checked without DNS.
-    private static func hasOnlyAddresses(_ certificate: OpaquePointer) -> Bool {
-        guard let names = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else {
-            return false
-        }
-        let list = OpaquePointer(names)
-        defer { GENERAL_NAMES_free(list) }
-        var addresses = 0
-        for index in 0..<OPENSSL_sk_num(list) {
-            guard let name = OPENSSL_sk_value(list, index) else { continue }
-            switch name.assumingMemoryBound(to: GENERAL_NAME.self).pointee.type {
-            case GEN_DNS: return false
-            case GEN_IPADD: addresses += 1
-            default: break
-            }
-        }
-        return addresses > 0
     }
 }

@@ -1,6 +1,6 @@
 // CertificateRules.swift: restricts by name which CA-signed certificates may connect.
 // Belongs here: names in a certificate. Never here: signatures, dates, revocation (OpenSSL, by
-// TLSContext.swift). Source: RFC 6125; etcd's --client-cert-allowed-hostname and --peer-cert-allowed-*.
+// TLSContext.swift). Source: crypto/x509 of Go; etcd's --client-cert-allowed-hostname and --peer-cert-allowed-*.
 
 import COpenSSL
 
@@ -26,22 +26,35 @@ struct CertificateRules: Sendable {
         return nil
     }
 
+    /// Whether the certificate is for `host`, as Go decides it; an IP address matches only IP addresses.
     static func matches(_ host: String, _ certificate: OpaquePointer) -> Bool {
-        let flags = OpenSSLConstants.noPartialWildcards | OpenSSLConstants.neverCheckSubject
-        return X509_check_ip_asc(certificate, host, 0) == 1
-            || names(of: host).contains {
-                X509_check_host(certificate, $0, $0.utf8.count, flags, nil) == 1
-            }
+        let result = X509_check_ip_asc(certificate, host, 0)  // negative for a host name
+        guard result < 0 else { return result == 1 }
+        return names(GEN_DNS, in: certificate).contains { matches(host, pattern: $0) }
     }
 
-    /// The names to pass to OpenSSL so that it matches `host` as Go does; the first is the host itself.
-    ///
-    /// A trailing dot is removed. For a host with two labels, such as `a.etcd`, the name `*.etcd` is added to be
-    /// matched literally, because OpenSSL does not treat a pattern with only one dot as a wildcard.
-    static func names(of host: String) -> [String] {
-        let name = host.hasSuffix(".") && host != "." ? String(host.dropLast()) : host
-        let labels = name.split(separator: ".", omittingEmptySubsequences: false)
-        guard labels.count == 2, !labels[0].isEmpty, !labels[1].isEmpty else { return [name] }
-        return [name, "*.\(labels[1])"]
+    /// Whether a DNS name of a certificate covers `host`; a wildcard or a trailing dot needs a valid host name.
+    static func matches(_ host: String, pattern: String) -> Bool {
+        guard (host + pattern).utf8.allSatisfy({ $0 < 0x80 }) else { return false }
+        var given = host.lowercased().split(separator: ".", omittingEmptySubsequences: false)
+        var wanted = pattern.lowercased().split(separator: ".", omittingEmptySubsequences: false)
+        if given == wanted { return !host.isEmpty && host != "." }
+        if given.last == "" { given.removeLast() }
+        guard let first = given.first, given.allSatisfy({ !$0.isEmpty && $0.first != "-" }),
+            host.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
+        else { return false }
+        if wanted.count > 1, wanted[0] == "*" { wanted[0] = first }
+        return given == wanted
+    }
+
+    /// The subject alternative names of type `GEN_DNS` or `GEN_IPADD`; only the former are readable text.
+    static func names(_ type: Int32, in certificate: OpaquePointer) -> [String] {
+        let list = OpaquePointer(X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil))
+        defer { GENERAL_NAMES_free(list) }
+        let all = CertificateStore.elements(of: list).map { UnsafePointer<GENERAL_NAME>($0) }
+        return all.filter { $0.pointee.type == type }.map { $0.pointee.d.ia5 }.map { text in
+            let (start, count) = (ASN1_STRING_get0_data(text), Int(ASN1_STRING_length(text)))
+            return String(decoding: UnsafeBufferPointer(start: start, count: count), as: UTF8.self)
+        }
     }
 }

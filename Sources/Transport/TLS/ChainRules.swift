@@ -113,7 +113,19 @@ enum ChainRules {
     static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
         isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)
-            || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_SERVER) ? 1 : 0
+            || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_SERVER)
+            || ChainRules.acceptByHostName(context) ? 1 : 0
+    }
+
+    /// Overrides a host name mismatch if Go would match the name; returns whether it did.
+    private static func acceptByHostName(_ context: OpaquePointer?) -> Bool {
+        guard X509_STORE_CTX_get_error(context) == X509_V_ERR_HOSTNAME_MISMATCH,
+            let host = X509_VERIFY_PARAM_get0_host(X509_STORE_CTX_get0_param(context), 0),
+            let leaf = X509_STORE_CTX_get0_cert(context),
+            CertificateRules.matches(String(cString: host), leaf)
+        else { return false }
+        X509_STORE_CTX_set_error(context, X509_V_OK)
+        return true
     }
 
     /// Rebuilds the chain by signatures if OpenSSL's chain reaches no trusted CA; returns whether that succeeded.

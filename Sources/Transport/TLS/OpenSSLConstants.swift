@@ -14,7 +14,7 @@ enum OpenSSLConstants {
     static let noCompression: UInt64 = 1 << 17  // SSL_OP_NO_COMPRESSION
     static let serverPreference: UInt64 = 1 << 22  // SSL_OP_CIPHER_SERVER_PREFERENCE
     static let noRenegotiation: UInt64 = 1 << 30  // SSL_OP_NO_RENEGOTIATION
-    static let noPartialWildcards: UInt32 = 1 << 2  // X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS
+    static let noWildcards: UInt32 = 1 << 1  // X509_CHECK_FLAG_NO_WILDCARDS
     static let neverCheckSubject: UInt32 = 1 << 5  // X509_CHECK_FLAG_NEVER_CHECK_SUBJECT
     static let ignoreUnexpectedEOF: UInt64 = 1 << 7  // SSL_OP_IGNORE_UNEXPECTED_EOF
     /// XN_FLAG_SEP_CPLUS_SPC, ASN1_STRFLGS_UTF8_CONVERT, ASN1_STRFLGS_ESC_CTRL: `CN=server, O=example`.

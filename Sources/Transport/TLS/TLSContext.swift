@@ -199,11 +199,11 @@ final class TLSContext: @unchecked Sendable {
         let parameters = SSL_get0_param(ssl)
         if X509_VERIFY_PARAM_set1_ip_asc(parameters, host) == 1 { return true }
         ERR_clear_error()
-        SSL_set_hostflags(
-            ssl, OpenSSLConstants.noPartialWildcards | OpenSSLConstants.neverCheckSubject)
-        let names = CertificateRules.names(of: host)
-        guard names.allSatisfy({ SSL_add1_host(ssl, $0) == 1 }) else { return false }
-        var name = Array(names[0].utf8CString)
+        // OpenSSL accepts only an equal name, and leaves the rest to `ChainRules.serverVerifyCallback`.
+        SSL_set_hostflags(ssl, OpenSSLConstants.noWildcards | OpenSSLConstants.neverCheckSubject)
+        // With a leading dot, OpenSSL would accept every subdomain.
+        guard !host.hasPrefix("."), SSL_add1_host(ssl, host) == 1 else { return false }
+        var name = Array(String(host.dropLast(host.hasSuffix(".") ? 1 : 0)).utf8CString)
         return SSL_ctrl(
             ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, Int(TLSEXT_NAMETYPE_host_name), &name) == 1
     }
