@@ -16,8 +16,9 @@ from pathlib import Path
 import grpc
 import pytest
 
+from auth import DENIED, ROOT_PASSWORD, Auth
 from client import Client, rejected
-from server import HOST, Server, binary, free_port, make_certificates
+from server import HOST, Certificates, Server, binary, free_port, make_certificates
 
 HEALTHY = '"health":"true"'
 
@@ -89,6 +90,21 @@ def test_an_address_of_ipv4_may_stand_in_brackets():
             member = client.members().members[0]
         assert list(member.clientURLs) == [f"http://[{HOST}]:{server.port}"]
         assert list(member.peerURLs) == [f"http://[{HOST}]:{server.peer_port}"]
+
+
+def test_a_certificate_of_no_user_passes_the_health_check(certificates: Certificates) -> None:
+    credentials = grpc.ssl_channel_credentials(
+        certificates.ca.read_bytes(), certificates.client_key.read_bytes(), certificates.client_cert.read_bytes())
+    with (Server(["--bcrypt-cost=4"], certificates=certificates, client_cert_auth=True) as server,
+          Client(server.endpoint, credentials=credentials) as probe):
+        auth = Auth(probe)
+        auth.add_user("root", ROOT_PASSWORD)
+        auth.grant_role("root", "root")
+        auth.enable()
+        # `etcdctl endpoint health` accepts this refusal of its read, and then lists the alarms.
+        with rejected(*DENIED):
+            probe.range(b"health")
+        assert not probe.alarm("GET").alarms
 
 
 def test_progress_is_told_ten_times_a_second_at_most():

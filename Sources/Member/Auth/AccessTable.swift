@@ -17,7 +17,7 @@ package enum AccessRequirement: Equatable, Sendable {
     case rootOrOwn
     /// Permissions on the keys that the request names, or that are attached to its lease.
     case keys
-    /// Depends on the alarm request's action: `user` to list, `root` to change.
+    /// Depends on the alarm request's action: any authenticated name to list, `root` to change.
     case alarm
 }
 

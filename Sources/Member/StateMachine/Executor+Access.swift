@@ -43,7 +43,8 @@ extension Executor {
             guard case .alarm(let request) = body, request.action == .get else {
                 return try auth.checkRoot(caller)
             }
-            _ = try auth.checkUser(caller)
+            // As in etcd, the name need not be a user's: `etcdctl endpoint health` fails if it cannot list alarms.
+            guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         }
     }
 
