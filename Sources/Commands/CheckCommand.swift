@@ -72,7 +72,7 @@ enum CheckCommand {
         }
         if configuration.martletMembers.isEmpty, !configuration.discovery.isOn {
             do {
-                try configuration.checkAdvertisedURLs(of: try configuration.ownInitialMember())
+                try configuration.checkAdvertisedURLs(lookup: SystemResolver().hostLookup())
             } catch {
                 // A member with data ignores --initial-cluster, and its URLs may have changed since its first start.
                 if !InputFile.isDirectory("\(configuration.dataDirectory)/member") {

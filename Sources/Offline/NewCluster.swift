@@ -14,10 +14,10 @@ package struct NewCluster: Equatable {
     package let members: [MemberRow]
     package let identity: Identity
 
-    package init(_ configuration: Configuration) throws(CommandError) {
+    package init(_ configuration: Configuration, lookup: HostLookup) throws(CommandError) {
         do throws(BootstrapError) {
             let own = try configuration.ownInitialMember()
-            try configuration.checkAdvertisedURLs(of: own)
+            try configuration.checkAdvertisedURLs(lookup: lookup)
             members = configuration.initialMemberRows
             identity = Identity(
                 clusterID: ClusterIdentity.clusterID(memberIDs: members.map(\.id)),

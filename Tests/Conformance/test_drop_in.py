@@ -92,6 +92,20 @@ def test_an_address_of_ipv4_may_stand_in_brackets():
         assert list(member.peerURLs) == [f"http://[{HOST}]:{server.peer_port}"]
 
 
+@pytest.mark.martlet
+def test_peer_urls_are_compared_by_address() -> None:
+    # The C library resolves this short form of the address without a name server or an entry in the hosts file.
+    def change(_: Variant, flags: dict[str, str]) -> None:
+        flags["initial-cluster"] = flags["initial-cluster"].replace(HOST, "127.1")
+    with Variant(change) as server:
+        serves(server)
+        with Client(server.endpoint) as client:
+            assert list(client.members().members[0].peerURLs) == [f"http://127.1:{server.peer_port}"]
+        server.stop()
+        server.start()
+        serves(server)
+
+
 def test_a_certificate_of_no_user_passes_the_health_check(certificates: Certificates) -> None:
     credentials = grpc.ssl_channel_credentials(
         certificates.ca.read_bytes(), certificates.client_key.read_bytes(), certificates.client_cert.read_bytes())

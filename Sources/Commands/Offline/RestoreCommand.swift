@@ -119,7 +119,7 @@ struct StorePlan {
 
     init(_ flags: CommandFlags) throws(CommandError) {
         let configuration = try flags.configuration()
-        cluster = try NewCluster(configuration)
+        cluster = try NewCluster(configuration, lookup: SystemResolver().hostLookup())
         directory = try DefaultDataDirectory.path(configuration, isForNewStore: true)
         logFolder = configuration.logFolder
         bump = try flags.bump()

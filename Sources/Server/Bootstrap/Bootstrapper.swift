@@ -18,6 +18,8 @@ struct Bootstrapper {
     /// Sends a request to a member; returns nil if there is no response.
     let sendRequest: (EndpointURL, PeerFrame, [UInt8]) -> [UInt8]?
     let logger: Logger
+    /// Creates the lookup for one decision, so that each has its own deadline.
+    var makeLookup: () -> HostLookup = { { _ in nil } }
 
     /// How many rounds of querying all members are made before startup fails.
     private static let roundsMax = 10
@@ -95,7 +97,8 @@ struct Bootstrapper {
         var loggedPlan: BootstrapPlan?
         while true {
             let running = queryMembers()
-            let plan = try BootstrapPlan.decide(configuration, store: store, running: running)
+            let plan = try BootstrapPlan.decide(
+                configuration, store: store, running: running, lookup: makeLookup())
             if plan != loggedPlan { logger.info("\(plan)") }
             loggedPlan = plan
             switch plan {
@@ -174,6 +177,23 @@ struct Bootstrapper {
 }
 
 extension Configuration {
+    /// The advertised peer URLs as the member list spells them, because peers take an unlisted URL for a clone's.
+    func listedURLs(_ stored: StoredIdentity, _ pages: PageStore, _ logger: Logger) -> [String] {
+        var rows = stored.initialMembers + stored.peers
+        let tables = pages.committedState.pageCount > 0 ? LoopStore(pages: pages) { _ in } : nil
+        do throws(StorageError) {
+            try tables?.read { (reader, _) throws(StorageError) in
+                rows += try MemberTable(connection: reader.connection).all()
+            }
+        } catch {
+            logger.debug("cannot read the member table", metadata: ["error": "\(error)"])
+        }
+        let own = rows.last { $0.member == stored.identity.member }?.peerURLs ?? []
+        let listed = own.compactMap(EndpointURL.init(valid:))
+        let lookup = SystemResolver().hostLookup(retryingWith: logger)
+        return initialAdvertisePeerURLs.spelled(as: listed, lookup: lookup).map(\.description)
+    }
+
     /// Whether the flags ask to join a running cluster; a superseded member's flags must also name another member.
     func joins(with store: StoreFinding) -> Bool {
         initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)

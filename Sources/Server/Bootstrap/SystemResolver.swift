@@ -3,6 +3,7 @@
 
 internal import CResolver
 internal import Glibc
+package import Logging
 internal import Machine
 package import Settings
 internal import Storage
@@ -47,6 +48,21 @@ package struct SystemResolver: NameService {
         }
         guard !found.isEmpty else { throw .notFound }
         return found
+    }
+
+    /// A lookup that, given a logger, retries every second until the deadline, as etcd does: a pod's name appears late.
+    package func hostLookup(retryingWith logger: Logger? = nil) -> HostLookup {
+        return { host in
+            while true {
+                do throws(LookupError) {
+                    return try addresses(host).first
+                } catch {
+                    guard let logger, error != .timedOut else { return nil }
+                    logger.warning("failed to resolve \(host), the host of a peer URL: \(error)")
+                    sleep(1)
+                }
+            }
+        }
     }
 
     private func checkDeadline() throws(LookupError) {

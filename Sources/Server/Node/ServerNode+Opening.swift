@@ -57,7 +57,7 @@ extension ServerNode {
         let stored = try Bootstrapper(
             configuration: configuration, directory: directory,
             sendRequest: { client.sendRequest($0, $1, $2) },
-            logger: logger
+            logger: logger, makeLookup: { SystemResolver().hostLookup(retryingWith: logger) }
         ).claim()
         try storing(in: directory) { () throws(StorageError) in try directory.createLog() }
         return stored

@@ -94,16 +94,16 @@ final class ServerNode {
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)
-        let automaticJoin = try AutomaticJoin(
-            configuration, directory, client, gate, logger: logger)
+        let autoJoin = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
         earlyPorts = try ServerNode.earlyPorts(
-            configuration, directory, peerGroup, tls, automaticJoin, logger)
-        let stored = try ServerNode.claim(configuration, directory, automaticJoin, client, logger)
+            configuration, directory, peerGroup, tls, autoJoin, logger)
+        let stored = try ServerNode.claim(configuration, directory, autoJoin, client, logger)
         (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
-        let settings = ServerNode.settings(configuration, stored, group, clocks)
+        var settings = ServerNode.settings(configuration, stored, group, clocks)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
+        settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
         (pages, log) = (opened.pages, opened.log)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)

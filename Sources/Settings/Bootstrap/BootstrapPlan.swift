@@ -23,17 +23,28 @@ package enum BootstrapPlan: Equatable, Sendable {
     /// The request is `MemberReplaceRequest`; the response, a MemberAddResponse, carries the new ID.
     case rejoin(old: MemberRow, clusterID: UInt64, members: [MemberRow])
 
-    /// Applies `StartDecision` to a peer's response, without any I/O.
+    /// Applies `StartDecision` to a peer's response, with no I/O other than `lookup`.
     ///
     /// - Parameters:
     ///   - store: the state of the data directory, which must be one that requires asking the peers.
     ///   - running: the response of a peer from ``peersToQuery(_:)``; nil if none responded.
     package static func decide(
-        _ configuration: Configuration, store: StoreFinding = .none, running: BootstrapResponse?
+        _ configuration: Configuration, store: StoreFinding = .none, running: BootstrapResponse?,
+        lookup: HostLookup = { _ in nil }
     ) throws(BootstrapError) -> BootstrapPlan {
-        let own = try configuration.ownInitialMember()
+        var configuration = configuration
         let joins = configuration.initialClusterState == .existing
-        if !joins { try configuration.checkAdvertisedURLs(of: own) }
+        // Only a joining member adopts the cluster's spelling: initial members derive their IDs from the text.
+        if joins, let running {
+            let listed = running.members.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:))
+            var urls = configuration.initialCluster.flatMap(\.peerURLs).spelled(
+                as: listed, lookup: lookup)
+            configuration.initialCluster = configuration.initialCluster.map {
+                InitialMember(name: $0.name, peerURLs: $0.peerURLs.map { _ in urls.removeFirst() })
+            }
+        }
+        let own = try configuration.ownInitialMember()
+        if !joins { try configuration.checkAdvertisedURLs(lookup: lookup) }
         let view = PeerView(configuration, own, running)
         switch StartDecision(StartFacts(store: store, joins: joins, peers: view.finding)) {
         case .bootstrap:

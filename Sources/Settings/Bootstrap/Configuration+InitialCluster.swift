@@ -4,7 +4,7 @@
 // Source: etcd 3.5.16's checks before bootstrap, observed; Rules.md G17. They apply only to an empty
 // data directory, so they are not part of loading the settings.
 
-internal import Etcd
+package import Etcd
 package import Storage
 
 extension Configuration {
@@ -38,12 +38,14 @@ extension Configuration {
     }
 
     /// Checks that this member's URLs in `--initial-cluster` match `--initial-advertise-peer-urls`.
-    package func checkAdvertisedURLs(of own: InitialMember) throws(BootstrapError) {
-        let advertised = initialAdvertisePeerURLs
+    package func checkAdvertisedURLs(lookup: HostLookup) throws(BootstrapError) {
+        let own = try ownInitialMember()
+        let advertised = initialAdvertisePeerURLs.spelled(as: own.peerURLs, lookup: lookup)
         let extra = own.peerURLs.filter { !advertised.contains($0) }
         guard extra.isEmpty else {
             throw .notAdvertised(
-                extra.map { "\(name)=\($0)" }, advertised: advertised.map(\.description))
+                extra.map { "\(name)=\($0)" },
+                advertised: initialAdvertisePeerURLs.map(\.description))
         }
         let missing = advertised.filter { !own.peerURLs.contains($0) }
         guard missing.isEmpty else {
@@ -54,5 +56,26 @@ extension Configuration {
     private var initialClusterText: String {
         initialCluster.flatMap { member in member.peerURLs.map { "\(member.name)=\($0)" } }
             .joined(separator: ",")
+    }
+}
+
+/// Returns the first IP address of a host; nil if it does not resolve.
+package typealias HostLookup = (String) -> String?
+
+extension [EndpointURL] {
+    /// Replaces each URL that `listed` lacks with an unmatched one there that has the same scheme, address and port.
+    ///
+    /// As in etcd's `netutil.URLStringsEqual`, equal text needs no lookup, and "localhost" is never resolved.
+    package func spelled(as listed: [EndpointURL], lookup: HostLookup) -> [EndpointURL] {
+        var unmatched = listed.filter { !contains($0) && $0.host != "localhost" }
+        return map { url in
+            let similar = unmatched.filter { $0.scheme == url.scheme && $0.port == url.port }
+            guard !similar.isEmpty, !listed.contains(url), !url.scheme.isUnix,
+                url.host != "localhost", let address = lookup(url.host),
+                let match = similar.first(where: { lookup($0.host) == address })
+            else { return url }
+            unmatched.removeAll { $0 == match }
+            return match
+        }
     }
 }

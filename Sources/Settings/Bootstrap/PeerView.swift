@@ -91,7 +91,7 @@ struct PeerView {
         return .ownURLsUnknown(own.peerURLs.map(\.description), running: running.members)
     }
 
-    /// Whether both have the same peer URLs, compared as text without DNS lookups.
+    /// Whether both have the same peer URLs, as text: `BootstrapPlan` has already resolved host names.
     private static func matches(_ member: WireMember, _ given: InitialMember) -> Bool {
         Set(member.peerURLs) == Set(given.peerURLs.map(\.description))
     }

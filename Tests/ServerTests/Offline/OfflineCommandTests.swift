@@ -67,7 +67,8 @@ import Testing
                 files + ["--name=n1", "--initial-advertise-peer-urls", url], spec: command.spec)
             let configuration = try flags.configuration()
             #expect(configuration.initialAdvertisePeerURLs.map(\.description) == [url])
-            #expect(try NewCluster(configuration).members.map(\.peerURLs) == [[url]])
+            let cluster = try NewCluster(configuration, lookup: { _ in nil })
+            #expect(cluster.members.map(\.peerURLs) == [[url]])
         }
     }
 

@@ -169,6 +169,52 @@ import Testing
         #expect(text.contains("first only if you removed it manually"))
     }
 
+    // MARK: host names
+
+    private static func address(_ host: String) -> String? {
+        ["a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3", "localhost": "10.0.0.1"][host]
+            ?? (IPAddressText.isAddress(host) ? host : nil)
+    }
+
+    @Test("names: an advertised address matches the listed name, and the IDs come from the list")
+    func advertisedAddress() throws {
+        func plan(_ url: String) throws -> BootstrapPlan {
+            let loaded = try loadConfiguration(
+                "--name=a", "--initial-advertise-peer-urls=\(url)", Self.cluster)
+            return try BootstrapPlan.decide(
+                loaded.configuration, running: nil, lookup: Self.address)
+        }
+        #expect(try plan("http://10.0.0.1:1") == plan("http://a:1"))
+        for url in [
+            "10.0.0.2:1", "10.0.0.1:2", "unknown:1", "localhost:1", "a:1,http://10.0.0.1:1",
+        ] {
+            #expect(throws: BootstrapError.self) { try plan("http://\(url)") }
+        }
+    }
+
+    @Test("names: a joining member may list addresses for names, also without member names")
+    func joiningByAddress() throws {
+        let response = running(started: ["a"])
+        let joiner = try loadConfiguration(
+            "--name=c", "--initial-cluster-state=existing",
+            "--initial-cluster=a=http://a:1,=http://10.0.0.2:1,c=http://10.0.0.3:1")
+        let plan = try BootstrapPlan.decide(
+            joiner.configuration, running: response, lookup: Self.address)
+        let rows = response.members.map(MemberRow.init)
+        #expect(plan == .join(Identity(clusterID: 0xc1, memberID: 3), members: rows))
+    }
+
+    @Test("names: no lookup is made if the text is equal, or if schemes or ports differ")
+    func needlessLookups() throws {
+        let given = try EndpointURL.list("http://a:1,http://b:1,http://c:2,https://d:3")
+        let listed = try EndpointURL.list("http://b:1,http://a:1,http://e:3")
+        let spelled = given.spelled(as: listed) { host in
+            Issue.record("\(host) was looked up")
+            return nil
+        }
+        #expect(spelled == given)
+    }
+
     // MARK: joining
 
     @Test("join: the id and cluster are those of the entry with the same URLs, in any order")
