@@ -184,6 +184,29 @@ def test_starting_on_a_full_disk_says_so(small_disk: Path) -> None:
 
 
 @pytest.mark.martlet
+def test_a_small_volume_names_the_space_needed_but_only_at_the_first_start(small_disk: Path) -> None:
+    def resize(mebibytes: int) -> None:
+        subprocess.run(["mount", "-o", f"remount,size={mebibytes}m", small_disk], check=True)
+
+    server = Server(data_dir=small_disk / "data", start=False)
+    try:
+        resize(64)
+        status, said = run_to_end(server)
+        assert status == 1 and "needs at least 80 MiB" in said and "waiting for the other" not in said, said
+        resize(81)
+        server.start()
+        with Client(server.endpoint) as client:
+            client.put(b"k", b"kept")
+        server.stop()
+        fill(small_disk, 1 << 20)
+        server.start()
+        with Client(server.endpoint) as client:
+            assert client.get(b"k").value == b"kept"
+    finally:
+        server.close()
+
+
+@pytest.mark.martlet
 def test_a_full_disk_tears_no_line_of_the_audit_log(small_disk: Path) -> None:
     """A part of a line stayed, and the next one went on behind it."""
     audit = small_disk / "audit"

@@ -41,6 +41,16 @@ extension DataDirectory {
         }
     }
 
+    /// The free space that a new member needs to accept writes: a log segment, the reserve, and as much again for data.
+    package static let firstStartBytes =
+        UInt64(Storage.LogLimits.segmentBytes) + 2 * DiskSpaceMonitor.reserveBytes
+
+    /// The free space for a new member's log; nil if the member already has a log or data.
+    package func freeBytesForFirstStart() throws(StorageError) -> UInt64? {
+        guard try has(newMark), try !hasSegment(), try !hasData() else { return nil }
+        return try onDisk { () throws(DiskError) in try disk.freeBytes(logPath) }
+    }
+
     /// Creates the first log segment of a new member; from then on, a missing log prevents startup.
     package func createLog(segmentBytes: Int = Storage.LogLimits.segmentBytes) throws(StorageError)
     {

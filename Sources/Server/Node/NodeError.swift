@@ -9,6 +9,7 @@ internal import Storage
 /// Why a node cannot start or continue; the description tells the operator what to do.
 enum NodeError: Error, CustomStringConvertible {
     case storage(StorageError, directory: String)
+    case volumeTooSmall(directory: String, freeBytes: UInt64)
     case bootstrap(BootstrapError)
     case configuration(ConfigurationError)
     /// DNS discovery of the members failed.
@@ -23,6 +24,11 @@ enum NodeError: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .storage(let error, let directory): error.advice(on: directory)
+        case .volumeTooSmall(let directory, let free):
+            """
+            not enough space for the WAL in \(directory): \(free >> 20) MiB are free, but a new member needs \
+            at least \(DataDirectory.firstStartBytes >> 20) MiB to start. Provide 512 MiB plus twice the database size
+            """
         case .bootstrap(let error): "\(error)"
         case .configuration(let error): "\(error)"
         case .discovery(let error): "error setting up initial cluster: \(error)"

@@ -49,9 +49,13 @@ extension ServerNode {
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
         // A member that discards its store and rejoins gets a new log.
-        try storing(in: directory) { () throws(StorageError) in
+        let free = try storing(in: directory) { () throws(StorageError) -> UInt64? in
             let isSuperseded = try directory.supersession() != nil
             if try directory.wasRemoved() || isSuperseded { try directory.markNew() }
+            return try directory.freeBytesForFirstStart()
+        }
+        if let free, free < DataDirectory.firstStartBytes {
+            throw .volumeTooSmall(directory: directory.logPath, freeBytes: free)
         }
         try automaticJoin?.run()
         let stored = try Bootstrapper(
