@@ -170,6 +170,29 @@ def test_K10_an_old_table_does_not_confirm_a_wiped_founder():
         assert cluster.client(first).get(b"kept").value == b"v"
 
 
+@pytest.mark.martlet
+def test_a_new_token_recreates_a_cluster_only_as_the_refusal_says():
+    with Cluster(3) as cluster:
+        cluster.client(1).put(b"old", b"v")
+        first = cluster.members[0]
+        first.kill()
+        first.wipe()
+        first.token = "new"
+        for _ in range(2):  # The second start finds the persisted refusal.
+            first.start(wait=False)
+            assert first.wait_exit() == 1
+            assert "stop all members, then empty every member's --data-dir" in first.log()
+        for member in cluster.members[1:]:
+            member.kill()
+        for member in cluster.members:
+            member.wipe()
+            member.token = "new"
+        for member in cluster.members:
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        assert cluster.client(first).range(b"old").count == 0
+
+
 def test_the_harness_sees_a_cluster_rolled_back(cluster, tmp_path):
     """All three come back with old files: nothing in them is wrong, but acknowledged writes are."""
     def stop_all():

@@ -78,7 +78,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             """
             member \(id.idText) has already been bootstrapped: its data is missing from this directory. \
             Mount or move back the original data directory (not a backup), or start with \
-            --initial-cluster-state=existing to rejoin with a new member ID
+            --initial-cluster-state=existing to rejoin with a new member ID. \(Self.recreation)
             """
         case .identityMissing(let directory):
             """
@@ -98,7 +98,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             this member has already been bootstrapped, as a peer reported at an earlier start (\(file)): \
             it will not bootstrap a new cluster, even if the other members are down. Mount or move back its \
             original data directory (not a backup), or start with --initial-cluster-state=existing to rejoin. \
-            Empty this directory only if you want a new, empty cluster
+            \(Self.recreation)
             """
         case .superseded, .diverged, .migrationPending, .etcdRunning: evidence
         case .otherCluster(let running, let own):
@@ -110,6 +110,12 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         case .notReplaced(let id, let error): Self.notReplaced(id, error)
         }
     }
+
+    /// A new token is not enough, because it looks the same as a lost disk in a cluster restored with another token.
+    private static let recreation = """
+        To discard all data and create a new cluster, even with a new --initial-cluster-token, stop all members, \
+        then empty every member's --data-dir and --wal-dir, including this one's, and only then start them
+        """
 
     private var evidence: String {
         switch self {
