@@ -31,14 +31,17 @@ enum CheckCommand {
             arguments: flags.sharedArguments, environment: ProcessArguments.environment,
             directory: nil)
         let member = flags.sharedArguments.isEmpty ? LocalMember.find() ?? given : given
+        let syntaxErrors =
+            member.service?.files.flatMap(ServiceCheck.syntaxErrors)
+            ?? EnvironmentFile.errors(inValuesOf: member.environment)
         let loaded: (configuration: Configuration, warnings: [String])
         do throws(ConfigurationError) {
             loaded = try member.load()
         } catch {
-            throw .usage("\(member.source): \(error)")
+            throw .usage((["\(member.source): \(error)"] + syntaxErrors).joined(separator: "; "))
         }
         member.enterDirectory()
-        var (errors, warnings) = (errors(of: loaded.configuration), loaded.warnings)
+        var (errors, warnings) = (syntaxErrors + errors(of: loaded.configuration), loaded.warnings)
         warnings += loaded.configuration.unsupportedSettings.map {
             "\($0.setting) is refused at a first start: \($0.reason)"
         }

@@ -8,23 +8,51 @@ enum EnvironmentFile {
     /// The text of a file, with Unix line ends and without a byte-order mark.
     static func text(at path: String) throws(ConfigurationError) -> String {
         let text = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
-        return String(text.trimmingPrefix("\u{feff}")).replacing("\r\n", with: "\n")
+        return String(
+            text.trimmingPrefix("\u{feff}").map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
     }
 
     /// Parses the variables; the last assignment of a name wins.
     static func variables(in text: String) -> [String: String] {
         var variables: [String: String] = [:]
-        let lines = text.split(separator: "\n").filter { line in
-            line.first { !$0.isWhitespace }.map { !"#;".contains($0) } ?? false
-        }
-        for line in lines.joined(separator: "\n").replacing("\\\n", with: "").split(separator: "\n")
-        {
-            guard let (name, value) = assignment(line) else { continue }
+        for (name, value) in assignments(in: text) {
             let isQuoted =
                 value.count > 1 && value.first == value.last && "\"'".contains(value.prefix(1))
             variables[name] = String(isQuoted ? value.dropFirst().dropLast() : value)
         }
         return variables
+    }
+
+    /// The `ETCD_` variables with a comment after their value, which systemd reads as part of it, even after quotes.
+    static func variablesWithComments(in text: String) -> [String] {
+        assignments(in: text).filter { name, value in
+            guard name.hasPrefix("ETCD_") else { return false }
+            guard let quote = value.first, "\"'".contains(quote) else { return hasComment(value) }
+            return hasComment(value.dropFirst().drop { $0 != quote }.dropFirst())
+        }.map(\.name)
+    }
+
+    /// Describes values that kept a comment, as with Docker's `--env-file`, or a CR, as when a shell sources a file.
+    static func errors(inValuesOf environment: [String: String]) -> [String] {
+        environment.filter { $0.key.hasPrefix("ETCD_") }.compactMap { name, value -> String? in
+            if value.contains(where: { $0 == "\r" }) {
+                return "\(name) contains a carriage return: save its file with LF line ends"
+            }
+            guard hasComment(value[...]), !name.hasSuffix("PASSWORD") else { return nil }
+            return "\(name) contains a # comment: move the comment to its own line"
+        }.sorted()
+    }
+
+    private static func hasComment(_ value: Substring) -> Bool {
+        [" #", "\t#", "# "].contains { (mark: String) in " \(value)".contains(mark) }
+    }
+
+    private static func assignments(in text: String) -> [(name: String, value: Substring)] {
+        let lines = text.split(separator: "\n").filter { line in
+            line.first { !$0.isWhitespace }.map { !"#;".contains($0) } ?? false
+        }
+        return lines.joined(separator: "\n").replacing("\\\n", with: "").split(separator: "\n")
+            .compactMap(assignment)
     }
 
     /// The numbers of the lines whose `ETCD_` assignment systemd ignores, because of `export` or a byte-order mark.

@@ -14,7 +14,6 @@ struct ServiceCheck {
     private(set) var errors: [String] = []
     private(set) var warnings: [String] = []
     private let user: String
-    private let files: [String]
     private let configuration: Configuration
 
     /// The files and directories that martlet.service gives to its user before it starts the member.
@@ -26,11 +25,10 @@ struct ServiceCheck {
     /// Nil unless the member is run by a systemd service.
     init?(_ member: LocalMember, _ configuration: Configuration) {
         guard let service = member.service else { return nil }
-        (user, files, self.configuration) = (service.user, service.files, configuration)
+        (user, self.configuration) = (service.user, configuration)
     }
 
     mutating func run() {
-        for file in files { checkSyntax(of: file) }
         let urls =
             configuration.listenClientURLs + configuration.listenPeerURLs
             + configuration.listenMetricsURLs
@@ -56,16 +54,25 @@ struct ServiceCheck {
         checkDirectories()
     }
 
-    private mutating func checkSyntax(of file: String) {
+    /// Describes what systemd reads differently than the author of an environment file meant it.
+    static func syntaxErrors(of file: String) -> [String] {
         do throws(ConfigurationError) {
-            let lines = EnvironmentFile.linesThatSystemdIgnores(
-                in: try ConfigurationFile.readBytes(file))
-            guard let first = lines.first else { return }
+            let bytes = try ConfigurationFile.readBytes(file)
+            let text = try EnvironmentFile.text(at: file)
+            var errors = EnvironmentFile.variablesWithComments(in: text).map {
+                "systemd reads the # comment after \($0) in \(file) as part of the value: move it to its own line"
+            }
+            if bytes.contains(Array("\\\r\n".utf8)) {
+                errors.append("systemd does not continue lines that end in CRLF: use LF in \(file)")
+            }
+            let lines = EnvironmentFile.linesThatSystemdIgnores(in: bytes)
+            guard let first = lines.first else { return errors }
             errors.append(
                 "systemd ignores \(Units.count(lines.count, "line")) of \(file), from line \(first): remove "
                     + "\"export\" or the byte-order mark before the name")
+            return errors
         } catch {
-            errors.append("\(error)")
+            return ["\(error)"]
         }
     }
 

@@ -141,6 +141,8 @@ def test_check_sees_a_service_as_systemd_does(machines):
         (settings.replace("member.key", "own.key"), "the user martlet cannot read own.key"),
         (settings.replace("\nETCD_", "\nexport ETCD_"), "systemd ignores 19 lines of /etc/martlet/martlet.env"),
         ("\ufeffETCD_NAME=n0\n" + settings, "systemd ignores 1 line of"),
+        (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a # ours\n", "systemd reads the # comment after ETCD_INITIAL_CLUSTER"),
+        (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a\\\r\nb\r\n", "systemd does not continue lines that end in CRLF"),
         (settings + "ETCD_WAL_DIR=/etc/wal/own\n", "the user martlet cannot create or write /etc/wal/own"),
         ((machines.out / "n1/martlet.env").read_text(), f"this host does not have the address {machines.hosts[1]}"),
     ]:
@@ -258,6 +260,9 @@ def test_check_names_what_is_wrong_with_a_members_files(tmp_path):
     assert check(0) == "the configuration of n1 from the environment is valid\n"
     assert "ETCD_QUOTA_BACKEND_BYTES" in check(2, ETCD_QUOTA_BACKEND_BYTES="8G")
     assert "warning: unknown variable ETCD_NAEM" in check(0, ETCD_NAEM="n1")
+    assert "ETCD_DATA_DIR contains a # comment" in check(1, ETCD_DATA_DIR="/srv/data # the SSD")
+    assert "ETCD_DATA_DIR contains a carriage return" in check(1, ETCD_DATA_DIR="/srv/data\r")
+    assert "contains a # comment" in check(2, ETCD_QUOTA_BACKEND_BYTES="8000000000 # 8 GB")
     assert "missing.pem" in check(1, ETCD_TRUSTED_CA_FILE="missing.pem")
     shutil.copy(out / "ca/ca.key", out / "n1")
     assert "ca.key is on this host" in check(0)

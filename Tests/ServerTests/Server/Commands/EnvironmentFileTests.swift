@@ -25,6 +25,29 @@ import Testing
             ])
     }
 
+    @Test func commentsAfterValuesAreFound() {
+        let text = """
+            # ETCD_A=1 # unused
+            ETCD_B=1 # one
+            ETCD_C="1" # "one"
+            ETCD_D= #none
+            ETCD_E=a,\\
+            b\t#two
+            ETCD_F="a # b"
+            ETCD_G=a#b
+            OTHER=1 # one
+            """
+        #expect(
+            EnvironmentFile.variablesWithComments(in: text) == [
+                "ETCD_B", "ETCD_C", "ETCD_D", "ETCD_E",
+            ])
+    }
+
+    @Test func valuesThatOnlyResembleCommentsAreAccepted() {
+        let environment = ["ETCD_NAME": "a#b", "ETCD_DISCOVERY_PASSWORD": "a #b", "PS1": "# "]
+        #expect(EnvironmentFile.errors(inValuesOf: environment).isEmpty)
+    }
+
     @Test func settingAVariableKeepsAllOtherLines() {
         #expect(
             EnvironmentFile.setting("A", to: "2", in: "#A=0\n\nexport A=1\nAB=1\n")
