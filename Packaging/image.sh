@@ -52,8 +52,15 @@ for file in "${files[@]}"; do install -D "$file" "$root$file"; done
 for package in curl $(owners "${files[@]}"); do dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
 
 target=$PACKAGES/martlet-$VERSION-image-$architecture.tar
+# MARTLET_IMAGE_DEFAULTS repeats these, so that the server does not warn when a flag or a file overrides one.
+defaults=(
+  ETCD_DATA_DIR=/var/lib/martlet/default
+  ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
+  ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
+  ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381
+)
 # It runs as root, as etcd's image does: kubeadm's manifest names no user, and only root can read its keys.
-"$ROOT/Packaging/oci.py" "$root" "martlet:$VERSION" "$architecture" "$target" <<'END'
+"$ROOT/Packaging/oci.py" "$root" "martlet:$VERSION" "$architecture" "$target" <<END
 {
   "User": "0",
   "Entrypoint": ["martlet"],
@@ -62,10 +69,8 @@ target=$PACKAGES/martlet-$VERSION-image-$architecture.tar
   "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
   "Env": [
     "PATH=/bin",
-    "ETCD_DATA_DIR=/var/lib/martlet/default",
-    "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
-    "ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379",
-    "ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381",
+    $(printf '"%s", ' "${defaults[@]}")
+    "MARTLET_IMAGE_DEFAULTS=${defaults[*]}",
     "ETCDCTL_API=3"
   ],
   "Healthcheck": {

@@ -82,8 +82,14 @@ extension Configuration {
                 k8sDqlite: flags, environment: environment,
                 readFile: ConfigurationFile.readIfPresent)
         }
-        let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
-        let path = flags.text(of: "config-file") ?? variables["ETCD_CONFIG_FILE"] ?? ""
+        let path = flags.text(of: "config-file") ?? environment["ETCD_CONFIG_FILE"] ?? ""
+        // The container image lists the variables that it sets. They are defaults, so overriding one needs no warning.
+        let defaults = environment["MARTLET_IMAGE_DEFAULTS"]?.split(separator: " ") ?? []
+        let variables = environment.filter { variable, text in
+            guard variable.hasPrefix("ETCD_"), !text.isEmpty else { return false }
+            guard defaults.contains("\(variable)=\(text)"[...]) else { return true }
+            return path.isEmpty && !flags.items.contains { Flag.variable($0.name) == variable }
+        }
         var given = GivenSettings()
         if path.isEmpty {
             collect(variables, flags, to: &given)

@@ -161,6 +161,7 @@ def test_the_manifest_of_kubeadm_needs_only_another_image(machine: Machine, tmp_
                                f"--cert={inside}/client.crt", f"--key={inside}/client.key", "put", "k", "v")
         assert done.stdout == "OK\n", done.stderr
     assert list(data.iterdir()), "the flag wins over the image's ETCD_DATA_DIR"
+    assert "overrides it" not in machine.log.read_text()
 
 
 def test_openssl_finds_the_public_cas(image: Image):

@@ -119,6 +119,23 @@ import Transport
         #expect(loaded.warnings == ["ETCD_NAME has no effect: --name overrides it"])
     }
 
+    @Test("variables: the image's defaults apply, and are overridden without a warning")
+    func imageDefaults() throws {
+        var environment = [
+            "ETCD_DATA_DIR": "/image", "MARTLET_IMAGE_DEFAULTS": "ETCD_NAME=a ETCD_DATA_DIR=/image",
+        ]
+        #expect(
+            try loadConfiguration(environment: environment).configuration.dataDirectory == "/image")
+        let flagged = try loadConfiguration("--data-dir=/flag", environment: environment)
+        #expect(flagged.configuration.dataDirectory == "/flag" && flagged.warnings.isEmpty)
+        let filed = try loadConfiguration(
+            "--config-file=/m.yml", environment: environment, files: ["/m.yml": "data-dir: /file"])
+        #expect(filed.configuration.dataDirectory == "/file" && filed.warnings.isEmpty)
+        environment["ETCD_DATA_DIR"] = "/own"
+        let own = try loadConfiguration("--data-dir=/flag", environment: environment)
+        #expect(own.warnings == ["ETCD_DATA_DIR has no effect: --data-dir overrides it"])
+    }
+
     @Test("variables: an unknown one only warns, and its value stays out of the warning")
     func unknownVariable() throws {
         let loaded = try loadConfiguration(environment: [
