@@ -216,7 +216,7 @@ struct CommandFlags {
     func settings() throws(CommandError) -> (configuration: Configuration, given: [String]) {
         let environment = ProcessArguments.environment
         let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
-        let variables = (spec.shared + ["config-file"]).map(Flag.variable)
+        let variables = (spec.shared.filter { !isGiven($0) } + ["config-file"]).map(Flag.variable)
         let ignored = variables.filter { environment[$0]?.isEmpty == false }
         if let other, !ignored.isEmpty {
             Console.warn(

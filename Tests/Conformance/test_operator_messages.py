@@ -70,6 +70,9 @@ def test_offline_commands_read_the_servers_variables(tmp_path, monkeypatch):
     monkeypatch.setenv("ETCD_INITIAL_CLUSTER", "from-variable=http://10.0.0.1:2380")
     refused("recover", "--name=other", "--yes", saying="other.martlet")
     assert "ignoring ETCD_" in martlet("snapshot", "restore", "snapshot", "--data-dir=copy").stderr
+    monkeypatch.setenv("ETCD_DATA_DIR", "same")
+    said = martlet("snapshot", "restore", "snapshot", "--data-dir=same", "--name=default").stderr
+    assert "ignoring ETCD_" in said and "ETCD_DATA_DIR" not in said, "it restores there"
     monkeypatch.setenv("ETCD_CONFIG_FILE", "config.yml")
     martlet("snapshot", "restore", "snapshot", "--data-dir=second-copy")
     assert not (tmp_path / "wal").exists()
