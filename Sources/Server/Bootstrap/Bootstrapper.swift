@@ -180,7 +180,8 @@ extension Configuration {
     /// The advertised peer URLs as the member list spells them, because peers take an unlisted URL for a clone's.
     func listedURLs(_ stored: StoredIdentity, _ pages: PageStore, _ logger: Logger) -> [String] {
         var rows = stored.initialMembers + stored.peers
-        let tables = pages.committedState.pageCount > 0 ? LoopStore(pages: pages) { _ in } : nil
+        let hasTables = pages.committedState.pageCount > 0
+        let tables = hasTables ? LoopStore(pages: pages) { _ in } : nil
         do throws(StorageError) {
             try tables?.read { (reader, _) throws(StorageError) in
                 rows += try MemberTable(connection: reader.connection).all()
@@ -190,7 +191,12 @@ extension Configuration {
         }
         let own = rows.last { $0.member == stored.identity.member }?.peerURLs ?? []
         let listed = own.compactMap(EndpointURL.init(valid:))
-        let lookup = SystemResolver().hostLookup(retryingWith: logger)
+        // An initial member may write the result into the first member table, so it waits for the name servers.
+        // Any other member can do without: its peers accept the unlisted URL once one of them has dialed it.
+        let lookup =
+            !hasTables && !stored.initialMembers.isEmpty
+            ? SystemResolver().hostLookup(retryingWith: logger)
+            : SystemResolver.bounded { SystemResolver().hostLookup()($0) }
         return initialAdvertisePeerURLs.spelled(as: listed, lookup: lookup).map(\.description)
     }
 
