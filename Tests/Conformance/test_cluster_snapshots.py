@@ -117,7 +117,7 @@ def test_a_snapshot_delays_no_heartbeat():
 
 def pages_sent(cluster: Cluster) -> list[int]:
     """How many pages each snapshot had when it began to be sent, whoever sent it, oldest first."""
-    line = r'"ts":"([^"]+)","msg":"sending a snapshot".*"pages":"(\d+)"'
+    line = r'"ts":"([^"]+)".*"msg":"sending a snapshot".*"pages":"(\d+)"'
     found = [pair for member in cluster.members for pair in re.findall(line, member.whole_log())]
     return [int(pages) for _, pages in sorted(found)]
 

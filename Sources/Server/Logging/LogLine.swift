@@ -10,7 +10,8 @@ enum LogLine {
     /// Returns the line, including its trailing newline.
     static func encode(
         _ format: LogFormat, level: Logger.Level, time: LogTimestamp, message: String,
-        fields: [(name: String, value: Logger.MetadataValue)]
+        fields: [(name: String, value: Logger.MetadataValue)], file: String = #fileID,
+        lineNumber: UInt = #line
     ) -> [UInt8] {
         var json = writer()
         switch format {
@@ -19,9 +20,10 @@ enum LogLine {
             json.text("level", word(for: level))
             json.key("ts")
             json.plainString(time.write)
+            json.text("caller", "\(file):\(lineNumber)")
             json.text("msg", message)
             for field in fields.prefix(LogLimits.fieldsMax) {
-                append(field, reserving: ["level", "ts", "msg"], to: &json)
+                append(field, reserving: ["level", "ts", "caller", "msg"], to: &json)
             }
             return json.endLine()
         case .console:

@@ -40,7 +40,7 @@ struct StructuredLogHandler: LogHandler {
         let fields = merged.sorted { $0.key < $1.key }.map { (name: $0.key, value: $0.value) }
         let line = LogLine.encode(
             format, level: event.level, time: now(), message: event.message.description,
-            fields: fields)
+            fields: fields, file: event.file, lineNumber: event.line)
         sink.write(line, level: event.level)
         if event.level >= .error { sink.noteError(event.message.description) }
     }

@@ -19,7 +19,8 @@ import Transport
     ) -> String {
         String(
             decoding: LogLine.encode(
-                format, level: level, time: time, message: message, fields: fields), as: UTF8.self)
+                format, level: level, time: time, message: message, fields: fields,
+                file: "Server/Main.swift", lineNumber: 7), as: UTF8.self)
     }
 
     private func parsed(_ line: String) throws -> [String: Any] {
@@ -27,12 +28,12 @@ import Transport
         return try #require(object as? [String: Any])
     }
 
-    @Test("JSON: level, time, message, then the fields")
+    @Test("JSON: level, time, caller, message, then the fields")
     func layout() {
         #expect(
             line("started", [("address", "127.0.0.1:2379")])
-                == #"{"level":"info","ts":"2023-11-14T22:13:20.123Z","msg":"started","#
-                + #""address":"127.0.0.1:2379"}"# + "\n")
+                == #"{"level":"info","ts":"2023-11-14T22:13:20.123Z","caller":"Server/Main.swift:7","#
+                + #""msg":"started","address":"127.0.0.1:2379"}"# + "\n")
     }
 
     // Bitnami's start script follows the log of a member with data until it finds one of these: without them it waits
@@ -148,6 +149,7 @@ import Transport
         let first = try parsed(String(try #require(lines.first)))
         #expect(first["level"] as? String == "warn")
         #expect(first["member"] as? String == "override")
+        #expect((first["caller"] as? String)?.hasPrefix("\(#fileID):") == true)
         #expect(first["step"] as? String == "2")
         #expect(try parsed(String(try #require(lines.last)))["level"] as? String == "fatal")
         var status = stat()
