@@ -463,6 +463,19 @@ def test_R15_count_only_is_one_message(client, five):
     assert [(len(chunk.kvs), chunk.count) for chunk in chunks] == [(0, 5)]
 
 
+@pytest.mark.martlet
+@pytest.mark.parametrize("target", [VERSION, CREATE, MOD, VALUE])
+@pytest.mark.parametrize("limit", [0, 15])
+def test_R15_a_sort_target_without_an_order_sorts_as_range_does(client, p, target, limit):
+    for n in range(25):
+        client.put(p + b"%02d" % (24 - n), b"%02d" % n)
+    merged = pb.RangeResponse()
+    for chunk in stream(client, p, prefix_end(p), sort_target=target, limit=limit):
+        merged.MergeFrom(chunk)
+    assert merged.kvs == client.range(p, prefix_end(p), sort_target=target, limit=limit).kvs
+    assert (len(merged.kvs), merged.count) == (limit or 25, 25)
+
+
 def test_R15_sorts_and_filters_are_unimplemented(client, five):
     stream(client, five)
     with rejected("UNIMPLEMENTED", "RangeStream does not support custom sort orders"):

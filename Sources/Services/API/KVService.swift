@@ -79,11 +79,14 @@ final class KVService {
         try pacer.run(call, read)
     }
 
-    /// Streams a range in key order, at a single revision (Rules.md R15).
+    /// Streams a range at a single revision (Rules.md R15).
     private func rangeStream(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in
             try request.validate()
-            guard request.isInKeyOrder else { throw .rangeStreamSortOrder }
+            // etcd accepts a sort target without an order. It sorts each message, whereas this sorts as Range does.
+            guard request.isInKeyOrder || request.sortOrder == .none else {
+                throw .rangeStreamSortOrder
+            }
             guard !request.hasFilters else { throw .rangeStreamFilter }
         }
         let read = LongRead(call: call, work: .rangeStream(request))

@@ -285,7 +285,7 @@ import Transport
         }
         #expect(chunks.last?.header.revision == 26 && chunks.last?.count == 25)
 
-        request.sortTarget = .mod
+        (request.sortTarget, request.sortOrder) = (.mod, .ascend)
         #expect(
             rig.call(.rangeStream, request.encoded()).status
                 == EtcdError.rangeStreamSortOrder.status)
