@@ -70,8 +70,8 @@ package enum PasswordHash {
             explicit_bzero(data, size)
             data.deallocate()
         }
-        let phrase = password.map { CChar(bitPattern: $0) } + [0]
-        let options = setting.map { CChar(bitPattern: $0) } + [0]
+        let phrase = password.map { CChar(truncatingIfNeeded: $0) } + [0]
+        let options = setting.map { CChar(truncatingIfNeeded: $0) } + [0]
         guard let text = crypt_rn(phrase, options, data, Int32(size)) else { return nil }
         let hash = Array(UnsafeRawBufferPointer(start: text, count: min(strlen(text), Self.length)))
         return isHash(hash) ? hash : nil
