@@ -143,7 +143,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// The term of the last applied entry; once it is the leader's own term, all earlier commits are applied.
-    package var appliedTerm: Term { Term(atomicAppliedTerm.load(ordering: .relaxed)) }
+    package var appliedTerm: Term { Term(atomicAppliedTerm.load(ordering: .acquiring)) }
 
     /// Whether this leader is the sole voter, so that reads are linearizable without a read index (Rules.md G7).
     ///
@@ -285,7 +285,8 @@ package final class SharedStatus: Sendable {
 
     /// Requests a single `LoopMessage.published` for a loop when the next state is published.
     ///
-    /// Call this before reading the store, so that no change is missed in between.
+    /// Call this before reading the store, so that no change is missed in between. That relies on the sequentially
+    /// consistent accesses of `PublishedState`, so reading `applied` or `revision` instead of the store is not enough.
     package func notifyOnNextPublish(loop: Int32) {
         atomicPublishWaiters.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
     }
@@ -364,25 +365,26 @@ package final class SharedStatus: Sendable {
 
     private static let pageBytes = Int64(PageLimits.pageBytes)
 
-    /// The hash of all pages.
-    package var databaseHash: UInt64 { atomicHash.load(ordering: .relaxed) }
+    /// The hash of all pages; a read that begins afterward sees this state or a newer one.
+    package var databaseHash: UInt64 { atomicHash.load(ordering: .acquiring) }
 
-    /// The published revision and the compacted one, for metrics.
-    package var revision: Int64 { atomicRevision.load(ordering: .relaxed) }
+    /// The published revision; a read that begins afterward sees at least this revision.
+    package var revision: Int64 { atomicRevision.load(ordering: .acquiring) }
+    /// The compacted revision, for metrics.
     package var compactedRevision: Int64 { atomicCompacted.load(ordering: .relaxed) }
 
     /// Updates the values that describe the published state.
     func publish(_ state: StoreState, freePages: UInt32) {
         let inUse = state.pageCount - min(freePages, state.pageCount)
         atomicPages.store(UInt64(state.pageCount) << 32 | UInt64(inUse), ordering: .relaxed)
-        atomicHash.store(state.databaseHash, ordering: .relaxed)
-        atomicRevision.store(max(1, state.header.revision), ordering: .relaxed)
+        atomicHash.store(state.databaseHash, ordering: .releasing)
+        atomicRevision.store(max(1, state.header.revision), ordering: .releasing)
         atomicCompacted.store(
             state.header.revision == 0 ? -1 : state.header.compactedRevision, ordering: .relaxed)
         alarmKinds = UInt8(truncatingIfNeeded: state.header.spare)
         atomicAuthMark.store(AuthMark(header: state.header).rawValue, ordering: .releasing)
         atomicFormat.store(state.header.format.version, ordering: .relaxed)
-        atomicAppliedTerm.store(state.term, ordering: .relaxed)
+        atomicAppliedTerm.store(state.term, ordering: .releasing)
         applied = state.logIndex
     }
 }

@@ -38,7 +38,7 @@ struct KeyCount {
         guard revision != state.revision.load(ordering: .relaxed),
             router.context.status.totalBytes > 0,
             isCheap || age >= Self.intervalMilliseconds,
-            !state.isCounting.exchange(true, ordering: .relaxed)
+            !state.isCounting.exchange(true, ordering: .acquiring)
         else { return then() }
         var isWaiting = true
         let finish = {
@@ -56,7 +56,7 @@ struct KeyCount {
                 state.countedAt.store(done.milliseconds, ordering: .relaxed)
                 state.durationMilliseconds.store(done.since(now), ordering: .relaxed)
             }
-            state.isCounting.store(false, ordering: .relaxed)
+            state.isCounting.store(false, ordering: .releasing)
             finish()
         }
         if isWaiting { environment.after(milliseconds: Self.timeoutMilliseconds, finish) }
