@@ -149,6 +149,9 @@ private final class NamedPipe {
         // Opening must not wait for somebody who writes; reading must.
         descriptor = open(path, O_RDONLY | O_NONBLOCK)
         guard descriptor >= 0, fcntl(descriptor, F_SETFL, 0) == 0 else { return nil }
+        // By default a pipe holds 16 memory pages, which is 256 KiB or 1 MiB on some arm64 kernels.
+        let setPipeSize: Int32 = 1031  // F_SETPIPE_SZ
+        guard fcntl(descriptor, setPipeSize, Int32(64 << 10)) > 0 else { return nil }
     }
 
     deinit {
