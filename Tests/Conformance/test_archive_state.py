@@ -100,7 +100,7 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         wait_until(lambda: metric(writer, "lag_seconds") < 1 and "archives nothing" in bare.log(), "the new turn")
         wait_until(lambda: cluster.client(bare).put(b"/b")
                    and all(metric(member, "lag_seconds") > 4 for member in cluster.members), "the lag on all members")
-        refused("backup", "check", "--wait=1s", f"--endpoints={bare.endpoint}", saying="has not reached")
+        refused("backup", "check", f"--endpoints={bare.endpoint}", saying=f"{bare.name} lacks")
         for member in (writer, other):
             member.flags = [flag for flag in member.flags if "backup" not in flag]
             member.restart()
@@ -108,6 +108,15 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         martlet("backup", "off", f"--endpoints={cluster.endpoints}")
         wait_until(lambda: all(metric(member, "lag_seconds") == 0 for member in cluster.members), "no lag")
         wait_until(lambda: "archive" not in findings(cluster.endpoints), "no finding")
+
+
+@pytest.mark.cluster
+def test_the_check_fails_while_a_members_flags_are_unknown(tmp_path):
+    with Cluster(3, flags=flags(tmp_path)) as cluster:
+        leader, follower = cluster.members[cluster.leader()], cluster.members[cluster.follower()]
+        martlet("backup", "check", f"--endpoints={leader.endpoint}")
+        follower.stop()
+        refused("backup", "check", f"--endpoints={leader.endpoint}", saying=f"{follower.name} does not respond")
 
 
 @pytest.mark.cluster

@@ -87,6 +87,7 @@ struct ClusterArchiveCommands {
             throw .usage("expected at most one place; see --help")
         }
         try requireArchive(try authorizedReports())
+        try requireFlagsOnAllMembers(try sendRequest(.read))
         let location =
             if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
         let (record, began) = (try sendRequest(.check), MonotonicClock.now)
@@ -130,11 +131,8 @@ struct ClusterArchiveCommands {
                     + "a copy of the cluster may write there"
             )
         }
-        let lacking = try membersWithoutFlags().map { "\($0) lacks --martlet-backup-continuous" }
-        guard lacking.isEmpty else {
-            throw .refused(
-                "\(lacking.joined(separator: "; ")): nothing is archived while such a member leads")
-        }
+        // After a first start, only the test change may have made the leader record its place.
+        try requireFlagsOnAllMembers(try sendRequest(.read))
         output.printLine(
             "the change reached \(location) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
                 + "restore returns it with revision \(target.revision)")
@@ -243,9 +241,22 @@ struct ClusterArchiveCommands {
         throw .usage("this member does not know where the archive is: name the directory or bucket")
     }
 
-    private func membersWithoutFlags() throws(CommandError) -> [String] {
+    /// Throws if leaders write the archive and any member that could lead is not known to have the backup flags.
+    private func requireFlagsOnAllMembers(_ record: ArchiveRecord) throws(CommandError) {
+        guard !record.location.isEmpty else { return }
         let reports = try reports()
-        return reports.filter { $0.has(.lacksArchiveFlags) }.map { name(of: $0.id, in: reports) }
+        let problems = (reports.first?.members ?? []).compactMap { member -> String? in
+            let name = name(of: member.id, in: reports)
+            guard let report = reports.first(where: { $0.id == member.id }) else {
+                return "\(name) does not respond, so its flags are unknown"
+            }
+            guard !report.has(.archives) else { return nil }
+            return "\(name) lacks --martlet-backup-continuous, or runs an older release"
+        }
+        guard !problems.isEmpty else { return }
+        throw .refused(
+            "\(problems.joined(separator: "; ")). Nothing is archived while a member without that flag leads"
+        )
     }
 
     private func name(of member: UInt64, in reports: [MemberReport]) -> String {
