@@ -27,32 +27,52 @@ enum EnvironmentFile {
     static func variablesWithComments(in text: String) -> [String] {
         assignments(in: text).filter { name, value in
             guard name.hasPrefix("ETCD_") else { return false }
-            guard let quote = value.first, "\"'".contains(quote) else { return hasComment(value) }
-            return hasComment(value.dropFirst().drop { $0 != quote }.dropFirst())
+            guard let quote = value.first, "\"'".contains(quote) else {
+                return hasComment(" " + value)
+            }
+            return hasComment(" " + value.dropFirst().drop { $0 != quote }.dropFirst())
         }.map(\.name)
+    }
+
+    /// Describes the `ETCD_` lines that have no equals sign, an open quote or typographic quotes.
+    static func malformedLines(in text: String) -> [String] {
+        logicalLines(in: text).compactMap { line -> String? in
+            guard line.trimmed.hasPrefix("ETCD_") else { return nil }
+            guard let (name, value) = assignment(line) else {
+                return "\(line.trimmed.prefix { $0 == "_" || $0.isUppercase }) has no ="
+            }
+            guard let first = value.first else { return nil }
+            if "“”„‘’".contains(first) { return "\(name) has typographic quotes" }
+            guard "\"'".contains(first), !value.dropFirst().contains(first) else { return nil }
+            return "the quote of \(name) does not end on its line"
+        }
     }
 
     /// Describes values that kept a comment, as with Docker's `--env-file`, or a CR, as when a shell sources a file.
     static func errors(inValuesOf environment: [String: String]) -> [String] {
         environment.filter { $0.key.hasPrefix("ETCD_") }.compactMap { name, value -> String? in
-            if value.contains(where: { $0 == "\r" }) {
+            if value.utf8.contains(UInt8(ascii: "\r")) {
                 return "\(name) contains a carriage return: save its file with LF line ends"
             }
-            guard hasComment(value[...]), !name.hasSuffix("PASSWORD") else { return nil }
+            guard hasComment(value), !name.hasSuffix("PASSWORD") else { return nil }
             return "\(name) contains a # comment: move the comment to its own line"
         }.sorted()
     }
 
-    private static func hasComment(_ value: Substring) -> Bool {
-        [" #", "\t#", "# "].contains { (mark: String) in " \(value)".contains(mark) }
+    private static func hasComment(_ value: String) -> Bool {
+        [" #", "\t#", "# "].contains { (mark: String) in value.contains(mark) }
     }
 
     private static func assignments(in text: String) -> [(name: String, value: Substring)] {
+        logicalLines(in: text).compactMap(assignment)
+    }
+
+    /// The lines that are not comments, with continued lines joined.
+    private static func logicalLines(in text: String) -> [Substring] {
         let lines = text.split(separator: "\n").filter { line in
             line.first { !$0.isWhitespace }.map { !"#;".contains($0) } ?? false
         }
         return lines.joined(separator: "\n").replacing("\\\n", with: "").split(separator: "\n")
-            .compactMap(assignment)
     }
 
     /// The numbers of the lines whose `ETCD_` assignment systemd ignores, because of `export` or a byte-order mark.

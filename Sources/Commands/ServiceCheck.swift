@@ -58,10 +58,14 @@ struct ServiceCheck {
     static func syntaxErrors(of file: String) -> [String] {
         do throws(ConfigurationError) {
             let bytes = try ConfigurationFile.readBytes(file)
+            guard !bytes.contains(0) else {
+                return ["\(file) has zero bytes, as UTF-16 does: save it as UTF-8"]
+            }
             let text = try EnvironmentFile.text(at: file)
             var errors = EnvironmentFile.variablesWithComments(in: text).map {
                 "systemd reads the # comment after \($0) in \(file) as part of the value: move it to its own line"
             }
+            errors += EnvironmentFile.malformedLines(in: text).map { "\(file): \($0)" }
             if bytes.contains(Array("\\\r\n".utf8)) {
                 errors.append("systemd does not continue lines that end in CRLF: use LF in \(file)")
             }

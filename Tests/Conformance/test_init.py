@@ -141,6 +141,8 @@ def test_check_sees_a_service_as_systemd_does(machines):
         (settings.replace("member.key", "own.key"), "the user martlet cannot read own.key"),
         (settings.replace("\nETCD_", "\nexport ETCD_"), "systemd ignores 19 lines of /etc/martlet/martlet.env"),
         ("\ufeffETCD_NAME=n0\n" + settings, "systemd ignores 1 line of"),
+        (settings + "ETCD_ENABLE_PPROF true\n", "ETCD_ENABLE_PPROF has no ="),
+        (settings + "E\0T\0C\0D\0\n", "save it as UTF-8"),
         (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a # ours\n", "systemd reads the # comment after ETCD_INITIAL_CLUSTER"),
         (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a\\\r\nb\r\n", "systemd does not continue lines that end in CRLF"),
         (settings + "ETCD_WAL_DIR=/etc/wal/own\n", "the user martlet cannot create or write /etc/wal/own"),

@@ -43,8 +43,29 @@ import Testing
             ])
     }
 
+    @Test func malformedLinesAreFound() {
+        let text = """
+            ETCD_A secret
+            ETCD_B="open
+            ETCD_C=“curly”
+            ETCD_D="closed"
+            ETCD_E=it's
+            ETCD_F=
+            nothing
+            """
+        #expect(
+            EnvironmentFile.malformedLines(in: text) == [
+                "ETCD_A has no =", "the quote of ETCD_B does not end on its line",
+                "ETCD_C has typographic quotes",
+            ])
+    }
+
+    @Test func aCarriageReturnBeforeALineFeedIsFound() {
+        #expect(EnvironmentFile.errors(inValuesOf: ["ETCD_NAME": "a\r\n"]).count == 1)
+    }
+
     @Test func valuesThatOnlyResembleCommentsAreAccepted() {
-        let environment = ["ETCD_NAME": "a#b", "ETCD_DISCOVERY_PASSWORD": "a #b", "PS1": "# "]
+        let environment = ["ETCD_NAME": "#a#b", "ETCD_DISCOVERY_PASSWORD": "a #b", "PS1": "# "]
         #expect(EnvironmentFile.errors(inValuesOf: environment).isEmpty)
     }
 
