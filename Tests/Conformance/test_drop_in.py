@@ -18,6 +18,7 @@ import pytest
 
 from auth import DENIED, ROOT_PASSWORD, Auth
 from client import Client, rejected
+from cluster import Cluster
 from server import HOST, Certificates, Server, binary, free_port, make_certificates
 
 HEALTHY = '"health":"true"'
@@ -104,6 +105,25 @@ def test_peer_urls_are_compared_by_address() -> None:
         server.stop()
         server.start()
         serves(server)
+
+
+@pytest.mark.martlet
+@pytest.mark.cluster
+def test_a_cluster_whose_members_advertise_other_spellings_restarts() -> None:
+    with Cluster(3, start=False, tls=False) as cluster:
+        for member in cluster.members:
+            spelled = member.initial_cluster.replace("127.0.0.", "127.")
+            assert spelled != member.initial_cluster
+            member.initial_cluster = spelled
+        for value in (b"first start", b"restart"):
+            for member in cluster.members:
+                member.start(wait=False)
+            cluster.wait_agreed(cluster.members)
+            for member in cluster.members:
+                member.wait_ready()
+                cluster.client(member).put(b"key", value)
+            for member in cluster.members:
+                member.stop()
 
 
 def test_a_certificate_of_no_user_passes_the_health_check(certificates: Certificates) -> None:

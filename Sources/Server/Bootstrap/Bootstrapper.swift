@@ -177,27 +177,17 @@ struct Bootstrapper {
 }
 
 extension Configuration {
-    /// The advertised peer URLs as the member list spells them, because peers take an unlisted URL for a clone's.
+    /// The peer URLs that this member presents; an initial member without data spells them as its member list does.
+    ///
+    /// A member with data resolves nothing, because a clone's own hosts file may map the original's name to the clone.
+    /// If its URLs are unlisted, its peers accept them once one has dialed it at the listed URL.
     func listedURLs(_ stored: StoredIdentity, _ pages: PageStore, _ logger: Logger) -> [String] {
-        var rows = stored.initialMembers + stored.peers
-        let hasTables = pages.committedState.pageCount > 0
-        let tables = hasTables ? LoopStore(pages: pages) { _ in } : nil
-        do throws(StorageError) {
-            try tables?.read { (reader, _) throws(StorageError) in
-                rows += try MemberTable(connection: reader.connection).all()
-            }
-        } catch {
-            logger.debug("cannot read the member table", metadata: ["error": "\(error)"])
-        }
-        let own = rows.last { $0.member == stored.identity.member }?.peerURLs ?? []
-        let listed = own.compactMap(EndpointURL.init(valid:))
-        // An initial member may write the result into the first member table, so it waits for the name servers.
-        // Any other member can do without: its peers accept the unlisted URL once one of them has dialed it.
-        let lookup =
-            !hasTables && !stored.initialMembers.isEmpty
-            ? SystemResolver().hostLookup(retryingWith: logger)
-            : SystemResolver.bounded { SystemResolver().hostLookup()($0) }
-        return initialAdvertisePeerURLs.spelled(as: listed, lookup: lookup).map(\.description)
+        let rows = pages.committedState.pageCount > 0 ? [] : stored.initialMembers
+        let own = rows.first { $0.member == stored.identity.member }?.peerURLs ?? []
+        return initialAdvertisePeerURLs.spelled(
+            as: own.compactMap(EndpointURL.init(valid:)),
+            lookup: SystemResolver().hostLookup(retryingWith: logger)
+        ).map(\.description)
     }
 
     /// Whether the flags ask to join a running cluster; a superseded member's flags must also name another member.

@@ -7,7 +7,6 @@ package import Logging
 internal import Machine
 package import Settings
 internal import Storage
-internal import Synchronization
 
 /// Queries the system's name servers; blocks, so it must not be used on an event loop.
 package struct SystemResolver: NameService {
@@ -64,32 +63,6 @@ package struct SystemResolver: NameService {
                 }
             }
         }
-    }
-
-    /// Wraps a lookup so that all its calls together end within the given time, even if the name servers hang.
-    ///
-    /// `getaddrinfo` cannot be canceled, so each call runs on its own thread, which is abandoned at the deadline.
-    static func bounded(
-        toNanoseconds limit: UInt64 = 2_000_000_000,
-        _ lookup: @escaping @Sendable (String) -> String?
-    ) -> HostLookup {
-        let deadline = MonotonicClock.nanoseconds + limit
-        return { host in
-            guard MonotonicClock.nanoseconds < deadline else { return nil }
-            let pending = PendingLookup()
-            _ = SystemThread {
-                let address = lookup(host)
-                pending.address.withLock { $0 = address }
-                pending.done.trigger()
-            }
-            _ = pending.done.pause(until: deadline)
-            return pending.address.withLock { $0 }
-        }
-    }
-
-    private final class PendingLookup: Sendable {
-        let address = Mutex<String?>(nil)
-        let done = StopSignal()
     }
 
     private func checkDeadline() throws(LookupError) {

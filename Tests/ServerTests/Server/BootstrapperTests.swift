@@ -3,7 +3,6 @@
 // Source: Rules.md K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
 import Logging
-import Machine
 import Storage
 import Testing
 import TestSupport
@@ -13,22 +12,6 @@ import TestSupport
 @testable import Server
 
 @Suite struct BootstrapperTests {
-    @Test(
-        "names: a bounded lookup returns an address, but does not wait for a name server that hangs"
-    )
-    func boundedLookup() {
-        let prompt = SystemResolver.bounded(toNanoseconds: 60_000_000_000) { _ in "10.0.0.1" }
-        #expect(prompt("a") == "10.0.0.1")
-        let release = StopSignal()
-        defer { release.trigger() }
-        let hanging = SystemResolver.bounded(toNanoseconds: 10_000_000) { _ in
-            _ = release.pause(until: MonotonicClock.nanoseconds + 60_000_000_000)
-            return "10.0.0.1"
-        }
-        #expect(hanging("a") == nil)
-        #expect(hanging("b") == nil)
-    }
-
     /// A cluster that replaces members, and whose first answer to that is lost.
     private final class Cluster {
         private var id: UInt64 = 2
