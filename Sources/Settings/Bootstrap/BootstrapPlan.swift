@@ -29,10 +29,10 @@ package enum BootstrapPlan: Equatable, Sendable {
     ///   - store: the state of the data directory, which must be one that requires asking the peers.
     ///   - running: the response of a peer from ``peersToQuery(_:)``; nil if none responded.
     package static func decide(
-        _ configuration: Configuration, store: StoreFinding = .none, running: BootstrapResponse?,
+        _ given: Configuration, store: StoreFinding = .none, running: BootstrapResponse?,
         lookup: HostLookup = { _ in nil }
     ) throws(BootstrapError) -> BootstrapPlan {
-        var configuration = configuration
+        var configuration = given
         let joins = configuration.initialClusterState == .existing
         // Only a joining member adopts the cluster's spelling: initial members derive their IDs from the text.
         if joins, let running {
@@ -52,6 +52,11 @@ package enum BootstrapPlan: Equatable, Sendable {
         case .askPeers: return .retry
         case .join: return .join(view.listedIdentity, members: view.rows)
         case .rejoin:
+            // Replacement removes a member permanently, so an equal address alone must not select that member.
+            let isSpelledAsGiven = try given.ownInitialMember().peerURLs == own.peerURLs
+            guard isSpelledAsGiven || view.listedRow.name == given.name else {
+                return try decide(given, store: store, running: running)
+            }
             let identity = view.listedIdentity
             return .rejoin(old: view.listedRow, clusterID: identity.clusterID, members: view.rows)
         case .refuse(.peers): throw view.refusal

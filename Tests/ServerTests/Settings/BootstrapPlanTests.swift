@@ -204,6 +204,22 @@ import Testing
         #expect(plan == .join(Identity(clusterID: 0xc1, memberID: 3), members: rows))
     }
 
+    @Test(
+        "names: an equal address replaces a started member only if the member names are equal too")
+    func replacingByAddress() throws {
+        let response = running(started: ["a", "b", "c"])
+        func plan(_ name: String) throws -> BootstrapPlan {
+            let loaded = try loadConfiguration(
+                "--name=\(name)", "--initial-cluster-state=existing",
+                "--initial-cluster=a=http://a:1,b=http://b:1,\(name)=http://10.0.0.3:1")
+            return try BootstrapPlan.decide(
+                loaded.configuration, running: response, lookup: Self.address)
+        }
+        let rows = response.members.map(MemberRow.init)
+        #expect(try plan("c") == .rejoin(old: rows[2], clusterID: 0xc1, members: rows))
+        #expect(throws: BootstrapError.self) { try plan("d") }
+    }
+
     @Test("names: no lookup is made if the text is equal, or if schemes or ports differ")
     func needlessLookups() throws {
         let given = try EndpointURL.list("http://a:1,http://b:1,http://c:2,https://d:3")
