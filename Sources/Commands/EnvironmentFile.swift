@@ -34,17 +34,22 @@ enum EnvironmentFile {
         }.map(\.name)
     }
 
-    /// Describes the `ETCD_` lines that have no equals sign, an open quote or typographic quotes.
+    /// Describes the `ETCD_` lines without an equals sign, and the values with misplaced or typographic quotes.
     static func malformedLines(in text: String) -> [String] {
         logicalLines(in: text).compactMap { line -> String? in
-            guard line.trimmed.hasPrefix("ETCD_") else { return nil }
             guard let (name, value) = assignment(line) else {
-                return "\(line.trimmed.prefix { $0 == "_" || $0.isUppercase }) has no ="
+                let name = line.trimmed.prefix { $0 == "_" || $0.isUppercase }
+                return name.hasPrefix("ETCD_") ? "\(name) has no =" : nil
             }
             guard let first = value.first else { return nil }
             if "“”„‘’".contains(first) { return "\(name) has typographic quotes" }
-            guard "\"'".contains(first), !value.dropFirst().contains(first) else { return nil }
-            return "the quote of \(name) does not end on its line"
+            guard "\"'".contains(first) else { return nil }
+            guard value.dropFirst().contains(first) else {
+                return "the quote of \(name) does not end on its line"
+            }
+            let isAcceptable =
+                value.last == first || value.contains("#") || !name.hasPrefix("ETCD_")
+            return isAcceptable ? nil : "text follows the closing quote of \(name)"
         }
     }
 

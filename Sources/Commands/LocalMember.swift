@@ -61,11 +61,12 @@ struct LocalMember {
         -> LocalMember?
     {
         var variables: [String: String] = [:]
-        var sources: [String] = []
+        var (readable, sources): ([String], [String]) = ([], [])
         for file in files where InputFile.isFile(file) {
             do throws(ConfigurationError) {
                 let found = EnvironmentFile.variables(in: try EnvironmentFile.text(at: file))
                 variables.merge(found) { $1 }
+                readable.append(file)
                 if !found.isEmpty { sources.append(file) }
             } catch {
                 Console.warn("martlet: not using \(error)")
@@ -74,7 +75,7 @@ struct LocalMember {
         return LocalMember(
             source: sources.joined(separator: " and "), environment: variables,
             directory: directory,
-            service: (user, sources)
+            service: (user, readable)
         ).ifConfigured
     }
 

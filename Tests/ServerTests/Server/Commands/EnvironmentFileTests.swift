@@ -51,12 +51,15 @@ import Testing
             ETCD_D="closed"
             ETCD_E=it's
             ETCD_F=
+            ETCD_G="a" ; comment
+            OTHER='open
             nothing
             """
         #expect(
             EnvironmentFile.malformedLines(in: text) == [
                 "ETCD_A has no =", "the quote of ETCD_B does not end on its line",
-                "ETCD_C has typographic quotes",
+                "ETCD_C has typographic quotes", "text follows the closing quote of ETCD_G",
+                "the quote of OTHER does not end on its line",
             ])
     }
 
