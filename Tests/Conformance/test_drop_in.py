@@ -110,7 +110,7 @@ def test_peer_urls_are_compared_by_address() -> None:
 @pytest.mark.martlet
 @pytest.mark.cluster
 def test_a_cluster_whose_members_advertise_other_spellings_restarts() -> None:
-    with Cluster(3, start=False, tls=False) as cluster:
+    with Cluster(3, start=False) as cluster:
         for member in cluster.members:
             spelled = member.initial_cluster.replace("127.0.0.", "127.")
             assert spelled != member.initial_cluster
