@@ -248,14 +248,14 @@ struct ClusterArchiveCommands {
         let problems = (reports.first?.members ?? []).compactMap { member -> String? in
             let name = name(of: member.id, in: reports)
             guard let report = reports.first(where: { $0.id == member.id }) else {
-                return "\(name) does not respond, so its flags are unknown"
+                return "\(name) does not respond, so it may lack --martlet-backup-continuous"
             }
             guard !report.has(.archives) else { return nil }
             return "\(name) lacks --martlet-backup-continuous, or runs an older release"
         }
         guard !problems.isEmpty else { return }
         throw .refused(
-            "\(problems.joined(separator: "; ")). Nothing is archived while a member without that flag leads"
+            "\(problems.joined(separator: "; ")). Archiving stops if a member without that flag leads"
         )
     }
 
