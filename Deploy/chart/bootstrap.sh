@@ -51,7 +51,8 @@ while :; do
         break
     fi
     replace_outdated_pods "$members"
-    if martlet "$@" --wait=20s; then break; fi
+    # A restored cluster has its first member already. If that volume is lost, an empty cluster must not replace it.
+    if ! has "$state" '"restored":"true"' && martlet "$@" --wait=20s; then break; fi
     sleep 2
 done
 patch "$record" '{"data":{"completed":"true"}}'

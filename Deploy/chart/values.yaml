@@ -24,6 +24,39 @@ storage:
   # The StorageClass. If empty, the cluster's default is used.
   class: ""
 
+# Continuous backup. Its other variables, such as ETCD_MARTLET_BACKUP_RETENTION, go into `settings`.
+backup:
+  # s3://BUCKET/PREFIX. Give each cluster its own, and leave it empty for a test restore.
+  s3: ""
+  # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL.
+  # With EKS Pod Identity, give a role to the service accounts RELEASE and RELEASE-restore instead.
+  secret: ""
+
+# Starts the cluster from existing data. The Job RELEASE-restore fills the first member's volume, and the other members
+# copy from it. Only `helm install` does this, so the values may stay for upgrades, and a lost volume is never restored.
+#
+# - The installation is refused while a claim data-RELEASE-N exists. Delete those, or choose another release name.
+# - Helm waits for the Job. Raise its --timeout of five minutes for a large database.
+# - After a failure or a timeout, read `kubectl logs job/RELEASE-restore`. Then uninstall, delete that Job and the
+#   claim data-RELEASE-0, and install again.
+# - `helm template`, and so Argo CD, is refused, because its output may be applied again. Restore with `helm install`,
+#   wait for all pods, and uninstall, which keeps the claims. Then apply manifests with bootstrap=false.
+restore:
+  # s3://BUCKET/PREFIX of a continuous backup, or a path on `claim`: a snapshot, a backup file or a backup directory.
+  from: ""
+  # A revision, or a time such as 2026-01-02T14:03:00Z, of a continuous backup. If empty, its newest state.
+  to: ""
+  # The PersistentVolumeClaim that has `from`. Stop the pod that uses it. Its contents stay as they are, but Kubernetes
+  # gives the group 65532 access to its files.
+  claim: ""
+  # Runs `martlet import`, which keeps all revisions, instead of `martlet snapshot restore`. `from` may then be etcd's
+  # data directory, which contains `member`: "/" for the top of the volume, or "data" with Bitnami's chart.
+  import: false
+  # Like backup.secret, which is the default.
+  secret: ""
+  # More flags of the command, such as --timeline=ID.
+  flags: []
+
 resources:
   requests: {cpu: 500m, memory: 1Gi}
 

@@ -16,6 +16,19 @@ previous chart, which may not have `bootstrap`, so a missing `bootstrap` counts 
 {{- if and .Values.found (ne (toString .Values.bootstrap) "false") }}true{{ end }}
 {{- end }}
 
+{{- /* A value as text. Helm reads the numbers of a file as floats, which would get an exponent. */ -}}
+{{- define "text" -}}
+{{ kindIs "float64" . | ternary (int64 .) . | toString }}
+{{- end }}
+
+{{- define "claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.class }}
+storageClassName: {{ . }}
+{{- end }}
+resources: {requests: {storage: {{ .Values.storage.size }}}}
+{{- end }}
+
 {{- define "security" -}}
 runAsNonRoot: true
 runAsUser: 65532
@@ -37,6 +50,7 @@ that happens only once may follow from a manifest alone.
 
   live       Helm talks to a cluster. `helm template` does not, and gets plain manifests with `replicas` and a plain job.
   pending    The cluster has yet to be bootstrapped. Any evidence to the contrary, or any doubt, makes this false.
+  restored   The release was installed with a restore. Its bootstrap job only scales it up, whatever later values say.
   job        The release's bootstrap job, if there is one.
   replicas   What the manifest says; empty if it leaves the field to the bootstrap job and to `kubectl scale`.
 */ -}}
@@ -75,5 +89,6 @@ that happens only once may follow from a manifest alone.
 {{- else if and $jobs $pending }}
 {{- $replicas = "" }}
 {{- end }}
-{{- dict "live" (not (empty $jobs)) "pending" $pending "job" $job "replicas" $replicas | toJson }}
+{{- $restored := .Release.IsInstall | ternary (.Values.restore | default dict).from (dig "data" "restored" "" $record) }}
+{{- dict "live" (not (empty $jobs)) "pending" $pending "restored" (not (empty $restored)) "job" $job "replicas" $replicas | toJson }}
 {{- end }}

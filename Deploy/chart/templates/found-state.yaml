@@ -9,6 +9,9 @@ metadata:
   labels: {{- include "labels" . | nindent 4 }}
 data:
   requested: {{ $state.pending | ternary "true" "" | quote }}
+  {{- if $state.restored }}
+  restored: "true"
+  {{- end }}
 {{- if include "bootstrapEnabled" . }}
 ---
 apiVersion: v1

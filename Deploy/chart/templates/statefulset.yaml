@@ -1,5 +1,11 @@
 {{- /* `kubectl scale` decides how many members there are, and upgrades and rollbacks keep that. */ -}}
 {{- $state := include "state" . | fromJson }}
+{{- $backup := .Values.backup | default dict }}
+{{- $settings := .Values.settings | default dict | deepCopy }}
+{{- with $backup.s3 }}
+{{- $_ := set $settings "ETCD_MARTLET_BACKUP_S3" . }}
+{{- $_ := set $settings "ETCD_MARTLET_BACKUP_CONTINUOUS" "true" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -37,6 +43,9 @@ spec:
       containers:
         - name: martlet
           image: {{ required "image is required: push the result of `make image` to a registry and pass --set image=REGISTRY/martlet:VERSION" .Values.image }}
+          {{- with $backup.secret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -63,8 +72,8 @@ spec:
             - {name: ETCDCTL_CACERT, value: /tls/ca.crt}
             - {name: ETCDCTL_CERT, value: /tls/tls.crt}
             - {name: ETCDCTL_KEY, value: /tls/tls.key}
-            {{- range $name, $value := .Values.settings }}
-            - {name: {{ $name }}, value: {{ kindIs "float64" $value | ternary (int64 $value) $value | toString | quote }}}
+            {{- range $name, $value := $settings }}
+            - {name: {{ $name }}, value: {{ include "text" $value | quote }}}
             {{- end }}
           ports:
             - {name: client, containerPort: 2379, protocol: TCP}
@@ -101,9 +110,4 @@ spec:
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.class }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources: {requests: {storage: {{ .Values.storage.size }}}}
+      spec: {{- include "claim" . | nindent 8 }}
