@@ -55,7 +55,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
-        sim-figures sim-ledger sim-twice harness lab deb tarball image try-packages clean
+        sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image try-packages clean
 
 help:
 	@echo 'Run:'
@@ -80,6 +80,8 @@ help:
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
+	@echo '  make kubernetes      install, scale, upgrade and restore the chart on a real, confined node (needs root);'
+	@echo '                       IMAGE=FILE skips the build, and OLD_IMAGE=FILE is the image to upgrade from'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
 	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
@@ -226,6 +228,10 @@ statefulset: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && ./as_root.sh $(PYTHON) scaling.py --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) \
 	    $(if $(KUBE_BIN),--kube-bin '$(abspath $(KUBE_BIN))')
+
+kubernetes: $(if $(IMAGE),,image)
+	@if ! { hash ip curl && [ -x /usr/bin/python3 ]; } 2>/dev/null; then $(call install,iproute2 curl python3); fi
+	Tests/Kubernetes/run.sh $(or $(IMAGE),"$$(ls -t .build/packages/martlet-*-image-amd64.tar | sed -n 1p)") $(OLD_IMAGE)
 
 upgrade: build
 	Tests/Conformance/tools.sh --etcd

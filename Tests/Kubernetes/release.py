@@ -1,0 +1,135 @@
+"""release.py: a Helm release on the node, operated with helm and kubectl.
+
+Belongs here: commands, volumes, and waiting. Never here: their order and what must hold (procedures.py).
+"""
+
+import json
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+CHART = "/tmp/chart"
+OLD, NEW = "localhost/martlet:old", "localhost/martlet:new"
+# All pods share one small node.
+SMALL = "apart=false,resources.requests.cpu=20m,resources.requests.memory=64Mi"
+LABELS = "app.kubernetes.io/instance=martlet,app.kubernetes.io/name=martlet"
+
+
+class CommandFailed(Exception):
+    pass
+
+
+def run(*command: str, stdin: str = "") -> str:
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=400)
+    if done.returncode:
+        raise CommandFailed(f"{' '.join(command)}\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def wait(condition: Callable[[], object], what: str, seconds: float = 240) -> None:
+    """Retries after the errors of a pod that is not serving yet."""
+    deadline, error = time.monotonic() + seconds, None
+    while time.monotonic() < deadline:
+        try:
+            if condition():
+                return
+        except (CommandFailed, OSError) as caught:
+            error = caught
+        time.sleep(0.5)
+    raise TimeoutError(f"not within {seconds} s: {what}") from error
+
+
+def create(kind: str, name: str, namespace: str = "default", **spec: object) -> None:
+    manifest = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    run("kubectl", "-n", namespace, "create", "-f", "-", stdin=json.dumps(manifest))
+
+
+def add_volume(storage_class: str = "") -> Path:
+    """Creates an empty local volume, which has the name of its directory."""
+    path = Path(tempfile.mkdtemp(prefix="volume-", dir="/var/lib"))
+    path = path.rename(path.with_name(path.name.replace("_", "0")))
+    here = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node"]}
+    create("PersistentVolume", path.name, capacity={"storage": "20Gi"}, accessModes=["ReadWriteOnce"],
+           storageClassName=storage_class, local={"path": str(path)},
+           nodeAffinity={"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}})
+    return path
+
+
+def is_ready(pod: dict) -> bool:
+    conditions = {each["type"]: each["status"] for each in pod["status"].get("conditions", [])}
+    return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
+
+
+class Release:
+    """The release `martlet`, in a new namespace under restricted Pod Security."""
+
+    def __init__(self, namespace: str):
+        self.namespace = namespace
+        run("kubectl", "create", "namespace", namespace)
+        run("kubectl", "label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+
+    def kubectl(self, *arguments: str) -> str:
+        return run("kubectl", "-n", self.namespace, *arguments)
+
+    def helm(self, *arguments: str) -> str:
+        return run("helm", "-n", self.namespace, *arguments)
+
+    def get(self, *arguments: str) -> dict:
+        return json.loads(self.kubectl("get", "-o", "json", *arguments))
+
+    def exec(self, *command: str) -> str:
+        return self.kubectl("exec", "martlet-0", "--", *command)
+
+    def install(self, image: str, *values: str) -> str:
+        return self.helm("install", "martlet", CHART, "--set", ",".join([f"image={image}", SMALL, *values]))
+
+    def upgrade(self, *values: str) -> str:
+        return self.helm("upgrade", "martlet", CHART, "--reuse-values", "--set", ",".join(values))
+
+    def uninstall(self) -> None:
+        self.helm("uninstall", "martlet")
+        wait(lambda: not self.pods(), "the pods are gone")
+
+    def delete_data(self) -> None:
+        self.kubectl("delete", "job,pvc", "-l", LABELS)
+
+    def pods(self) -> dict[str, dict]:
+        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", LABELS)["items"]}
+
+    def members(self) -> dict[str, dict]:
+        listed = json.loads(self.exec("etcdctl", "member", "list", "-w", "json"))
+        return {member.get("name", ""): member for member in listed["members"]}
+
+    def settle(self, size: int) -> None:
+        """Waits for that many ready pods of the newest revision, each of which is a voter."""
+        names = {f"martlet-{ordinal}" for ordinal in range(size)}
+
+        def has_pods() -> bool:
+            statefulset, pods = self.get("statefulset/martlet"), self.pods()
+            status = statefulset["status"]
+            return (status.get("observedGeneration") == statefulset["metadata"]["generation"] and set(pods) == names
+                    and all(is_ready(pod) and pod["metadata"]["labels"]["controller-revision-hash"]
+                            == status["updateRevision"] for pod in pods.values()))
+
+        def has_voters() -> bool:
+            members = self.members()
+            return set(members) == names and not any(each.get("isLearner") for each in members.values())
+
+        wait(has_pods, f"{size} pods are ready", 360)
+        wait(has_voters, f"{size} members vote")
+
+    def delete_pod(self, name: str, with_volume: bool = False) -> None:
+        if with_volume:
+            self.kubectl("delete", "pvc", f"data-{name}", "--wait=false")
+        self.kubectl("delete", "pod", name)
+
+    def describe(self) -> str:
+        parts = [self.kubectl("get", "pods,jobs,pvc", "-o", "wide"), self.kubectl("get", "events")]
+        for pod in self.get("pods")["items"]:
+            try:
+                parts.append(self.kubectl("logs", "--prefix", "--tail=30", pod["metadata"]["name"]))
+            except CommandFailed as error:
+                parts.append(str(error))
+        return "\n".join(parts)
