@@ -145,6 +145,8 @@ enum MembersCommand {
                 // Continue anyway: the cluster may know the count, because its leader polls the StatefulSet too.
                 Console.warn(
                     "martlet: cannot read the StatefulSet's replica count: \(error.reason)")
+                // Uninstalling deletes the role and the Service too, so retries would only delay the shutdown.
+                if error.isDenied, !client.isReportedSurplus() { return }
             }
         }
         let name = client.configuration.name

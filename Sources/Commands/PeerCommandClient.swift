@@ -155,6 +155,13 @@ struct PeerCommandClient {
         }
     }
 
+    /// Asks once whether this member is outside the desired size; false if no member responds.
+    func isReportedSurplus() -> Bool {
+        let query = DeclareMembersRequest.with { $0.count = -1 }
+        guard case .message(let bytes) = propose(.declareRequest, query) else { return false }
+        return DeclareMembersResponse(valid: bytes)?.surplus.contains(configuration.name) == true
+    }
+
     func members() throws(CommandError) -> [MemberRow] {
         // A negative count only queries, and changes nothing.
         try declareDesiredSize(.with { $0.count = -1 }).members.map(MemberRow.init)

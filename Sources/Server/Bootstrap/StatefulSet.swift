@@ -11,6 +11,8 @@ internal import Transport
 package struct StatefulSet {
     package struct RequestError: Error {
         package let reason: String
+        /// Whether the API server rejected the service account or its role.
+        package var isDenied = false
     }
 
     private static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -61,7 +63,8 @@ package struct StatefulSet {
                     """
                     the API server returned status \(response.status): the pod's service account needs a role that \
                     allows it to get the StatefulSet \(name)
-                    """)
+                    """,
+                isDenied: response.status == 401 || response.status == 403)
         }
         do throws(JSONError) {
             let object = try JSONValue(response.body)
