@@ -173,8 +173,8 @@ spec:
               exec: {command: [martlet, leave, --if-beyond]}
           startupProbe:
             httpGet: {path: /livez, port: metrics}
-            periodSeconds: 5
-            failureThreshold: 60
+            periodSeconds: 1
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 10
@@ -182,7 +182,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 5
+            periodSeconds: 1
             timeoutSeconds: 5
           resources:
             requests:
