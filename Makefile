@@ -80,7 +80,7 @@ help:
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
-	@echo '  make kubernetes      install, scale, upgrade and restore the chart on a real, confined node (needs root);'
+	@echo '  make kubernetes      test the chart, the manifests and kubeadm on a real, confined node (needs root);'
 	@echo '                       IMAGE=FILE skips the build, and OLD_IMAGE=FILE is the image to upgrade from'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'

@@ -1,6 +1,6 @@
 """test_chart_backup.py: what the chart renders from its values for backup and restore, and which it refuses.
 
-Belongs here: what `helm template` can show. Never here: running a restore (Tests/Kubernetes/procedures.py).
+Belongs here: what `helm template` can show. Never here: running a restore (Tests/Kubernetes/chart.py).
 """
 
 from __future__ import annotations

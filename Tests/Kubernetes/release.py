@@ -1,17 +1,22 @@
 """release.py: a Helm release on the node, operated with helm and kubectl.
 
-Belongs here: commands, volumes, and waiting. Never here: their order and what must hold (procedures.py).
+Belongs here: commands, volumes, and waiting. Never here: their order and what must hold (chart.py).
 """
 
 import json
 import subprocess
-import tempfile
 import time
+import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+
+from api import kubernetes
 
 CHART = "/tmp/chart"
 OLD, NEW = "localhost/martlet:old", "localhost/martlet:new"
+# Another name of NEW.
+AGAIN = "localhost/martlet:again"
 # All pods share one small node.
 SMALL = "apart=false,resources.requests.cpu=20m,resources.requests.memory=64Mi"
 LABELS = "app.kubernetes.io/instance=martlet,app.kubernetes.io/name=martlet"
@@ -41,17 +46,16 @@ def wait(condition: Callable[[], object], what: str, seconds: float = 240) -> No
     raise TimeoutError(f"not within {seconds} s: {what}") from error
 
 
-def create(kind: str, name: str, namespace: str = "default", **spec: object) -> None:
-    manifest = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-    run("kubectl", "-n", namespace, "create", "-f", "-", stdin=json.dumps(manifest))
+def create(path: str, name: str, **spec: object) -> None:
+    kubernetes(f"/api/v1/{path}", {"metadata": {"name": name}, "spec": spec})
 
 
 def add_volume(storage_class: str = "") -> Path:
     """Creates an empty local volume, which has the name of its directory."""
-    path = Path(tempfile.mkdtemp(prefix="volume-", dir="/var/lib"))
-    path = path.rename(path.with_name(path.name.replace("_", "0")))
+    path = Path(f"/var/lib/volume-{uuid.uuid4()}")
+    path.mkdir()
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node"]}
-    create("PersistentVolume", path.name, capacity={"storage": "20Gi"}, accessModes=["ReadWriteOnce"],
+    create("persistentvolumes", path.name, capacity={"storage": "20Gi"}, accessModes=["ReadWriteOnce"],
            storageClassName=storage_class, local={"path": str(path)},
            nodeAffinity={"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}})
     return path
@@ -69,9 +73,11 @@ class Release:
         self.namespace = namespace
         run("kubectl", "create", "namespace", namespace)
         run("kubectl", "label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+        for _ in range(12):
+            add_volume()
 
-    def kubectl(self, *arguments: str) -> str:
-        return run("kubectl", "-n", self.namespace, *arguments)
+    def kubectl(self, *arguments: str, stdin: str = "") -> str:
+        return run("kubectl", "-n", self.namespace, *arguments, stdin=stdin)
 
     def helm(self, *arguments: str) -> str:
         return run("helm", "-n", self.namespace, *arguments)
@@ -88,15 +94,22 @@ class Release:
     def upgrade(self, *values: str) -> str:
         return self.helm("upgrade", "martlet", CHART, "--reuse-values", "--set", ",".join(values))
 
-    def uninstall(self) -> None:
-        self.helm("uninstall", "martlet")
+    def stop(self) -> None:
+        self.kubectl("scale", "statefulset", "martlet", "--replicas=0")
         wait(lambda: not self.pods(), "the pods are gone")
+
+    def remove(self) -> None:
+        """Frees the node for the next group."""
+        with suppress(CommandFailed):
+            self.stop()
+        run("kubectl", "delete", "namespace", self.namespace, "--wait=false")
 
     def delete_data(self) -> None:
         self.kubectl("delete", "job,pvc", "-l", LABELS)
 
     def pods(self) -> dict[str, dict]:
-        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", LABELS)["items"]}
+        listed = kubernetes(f"/api/v1/namespaces/{self.namespace}/pods?labelSelector={LABELS}")
+        return {pod["metadata"]["name"]: pod for pod in listed["items"]}
 
     def members(self) -> dict[str, dict]:
         listed = json.loads(self.exec("etcdctl", "member", "list", "-w", "json"))
@@ -107,8 +120,8 @@ class Release:
         names = {f"martlet-{ordinal}" for ordinal in range(size)}
 
         def has_pods() -> bool:
-            statefulset, pods = self.get("statefulset/martlet"), self.pods()
-            status = statefulset["status"]
+            statefulset = kubernetes(f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/martlet")
+            status, pods = statefulset["status"], self.pods()
             return (status.get("observedGeneration") == statefulset["metadata"]["generation"] and set(pods) == names
                     and all(is_ready(pod) and pod["metadata"]["labels"]["controller-revision-hash"]
                             == status["updateRevision"] for pod in pods.values()))

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# run.sh: starts a node, runs the chart's procedures on it, and stops it; `make kubernetes`.
+# run.sh: starts a node, runs the documented procedures on it, and stops it; `make kubernetes`.
 #   run.sh IMAGE [OLD_IMAGE]      files that `make image` built; the first installation uses OLD_IMAGE
-# Belongs here: the node's lifetime, and what is copied to it. Never here: the procedures (procedures.py).
+# ONLY may name some of the groups in procedures.py.
+# Belongs here: the node's lifetime, and what is copied to it. Never here: the steps (procedures.py).
 set -euo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
 node=$HERE/node.sh
@@ -14,5 +15,7 @@ trap '"$node" down' EXIT
 "$node" up
 "$node" load "$old" localhost/martlet:old
 "$node" load "$image" localhost/martlet:new
-"$node" copy "$HERE" "$HERE/../../Deploy/chart"
-"$node" run python3 -u /tmp/Kubernetes/procedures.py
+"$node" load "$image" localhost/martlet:again
+"$node" copy "$HERE" "$HERE"/../../Deploy/{chart,kubernetes}
+read -ra groups <<<"${ONLY:-}"
+"$node" run python3 -u /tmp/Kubernetes/procedures.py "${groups[@]}"

@@ -4,15 +4,14 @@ Belongs here: requests, and the record of acknowledged writes. Never here: opera
 """
 
 import base64
-import http.client
 import itertools
-import json
 import ssl
 import tempfile
 import threading
 import time
 from pathlib import Path
 
+from api import request
 from release import Release, wait
 
 
@@ -21,31 +20,20 @@ def encode(text: str) -> str:
 
 
 class Client:
-    """Uses the JSON gateway, with the client certificate that the chart generated."""
+    """Uses the JSON gateway, with the certificate in a Secret."""
 
-    def __init__(self, release: Release):
+    def __init__(self, release: Release, secret: str = "martlet-client-tls"):
         self.service = release.get("service/martlet-client")["spec"]["clusterIP"]
         with tempfile.TemporaryDirectory() as folder:
-            for name, value in release.get("secret/martlet-client-tls")["data"].items():
+            for name, value in release.get(f"secret/{secret}")["data"].items():
                 Path(folder, name).write_bytes(base64.b64decode(value))
             self.tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")
             self.tls.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
         # The node itself does not resolve the names of Services.
         self.tls.check_hostname = False
 
-    def call(self, method: str, host: str = "", **request: object) -> dict:
-        connection = http.client.HTTPSConnection(host or self.service, 2379, context=self.tls, timeout=5)
-        try:
-            connection.request("POST", f"/v3/kv/{method}", json.dumps(request))
-            response = connection.getresponse()
-            body = response.read()
-        except http.client.HTTPException as error:
-            raise OSError(repr(error)) from error
-        finally:
-            connection.close()
-        if response.status != 200:
-            raise OSError(f"{response.status} {body!r}")
-        return json.loads(body)
+    def call(self, method: str, host: str = "", **fields: object) -> dict:
+        return request(self.tls, f"{host or self.service}:2379", f"/v3/kv/{method}", fields, seconds=5)
 
     def read(self, prefix: str, host: str = "") -> tuple[dict, dict[str, str]]:
         """Returns the response's header, and the keys with their values."""
@@ -54,49 +42,70 @@ class Client:
         return response["header"], {base64.b64decode(k).decode(): base64.b64decode(v).decode() for k, v in pairs}
 
 
-class Writer:
-    """Writes each key once, with its name as the value."""
+class Loop:
+    """Writes up to ten times a second, and records what was acknowledged."""
 
-    def __init__(self, release: Release):
-        self.release = release
+    def __init__(self) -> None:
         self.acknowledged: set[str] = set()
-        # Keys that a restore to an earlier point must have dropped.
-        self.discarded: set[str] = set()
+        self.times: list[float] = []
         self.numbers = itertools.count()
         self.stopping = threading.Event()
-        self.connect()
+        self.thread: threading.Thread | None = None
 
-    def connect(self) -> None:
-        """Starts writing to a new installation."""
-        self.client = Client(self.release)
-        self.cluster_ids: set[str] = set()
-        self.resume()
+    def write(self, number: int) -> str:
+        """Returns the name of what was written."""
+        raise NotImplementedError
 
     def resume(self) -> None:
         self.stopping.clear()
-        self.thread = threading.Thread(target=self._write, daemon=True)
+        self.thread = threading.Thread(target=self._run, daemon=True)
         self.thread.start()
 
     def pause(self) -> None:
         self.stopping.set()
-        self.thread.join()
+        if self.thread:
+            self.thread.join()
 
-    def _write(self) -> None:
-        while not self.stopping.is_set():
-            key = f"/writer/{next(self.numbers):08}"
+    def wait_for_writes(self, seconds: float) -> None:
+        count = len(self.acknowledged)
+        wait(lambda: len(self.acknowledged) >= count + 10, "writes are acknowledged", seconds)
+
+    def longest_gap(self, since: float) -> float:
+        return max(later - earlier for earlier, later in itertools.pairwise(self.times) if later > since)
+
+    def _run(self) -> None:
+        while not self.stopping.wait(0.1):
             try:
-                response = self.client.call("put", key=encode(key), value=encode(key))
-                self.cluster_ids.add(response["header"]["cluster_id"])
-                self.acknowledged.add(key)
+                self.acknowledged.add(self.write(next(self.numbers)))
+                self.times.append(time.monotonic())
             except OSError:
                 pass  # The write may or may not have been applied.
-            time.sleep(0.1)
+
+
+class Writer(Loop):
+    """Writes each key once, with its name as the value."""
+
+    def __init__(self, release: Release):
+        super().__init__()
+        self.release = release
+        # Keys that a restore to an earlier point must have dropped.
+        self.discarded: set[str] = set()
+
+    def connect(self, secret: str = "martlet-client-tls") -> None:
+        """Starts writing to a new installation."""
+        self.client = Client(self.release, secret)
+        self.cluster_ids: set[str] = set()
+        self.resume()
+
+    def write(self, number: int) -> str:
+        key = f"/writer/{number:08}"
+        self.cluster_ids.add(self.client.call("put", key=encode(key), value=encode(key))["header"]["cluster_id"])
+        return key
 
     def check(self, size: int) -> None:
         """That many members form one cluster, which accepts writes and has every acknowledged one on each member."""
         self.release.settle(size)
-        count = len(self.acknowledged)
-        wait(lambda: len(self.acknowledged) >= count + 10, "writes are acknowledged", 60)
+        self.wait_for_writes(60)
         expected = self.acknowledged.copy()
         for name, pod in self.release.pods().items():
             header, found = self.client.read("/writer/", pod["status"]["podIP"])
