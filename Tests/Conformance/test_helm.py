@@ -1,7 +1,7 @@
 """test_helm.py: installations, upgrades and rollbacks of the chart, by helm on a real API server, with running members.
 
 These need the programs of Kubernetes: `KUBE_BIN=DIR pytest -m slow test_helm.py`. Belongs here: that a release is
-bootstrapped exactly once and keeps its size. Never here: the plain manifests (test_on_kubernetes.py).
+bootstrapped exactly once and keeps its size. Never here: the plain manifests (Tests/Kubernetes/plain.py).
 """
 
 from __future__ import annotations
