@@ -73,7 +73,8 @@ class Release:
         self.namespace = namespace
         run("kubectl", "create", "namespace", namespace)
         run("kubectl", "label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
-        for _ in range(12):
+        # A released volume is not reused, and the longest group makes 13 claims.
+        for _ in range(16):
             add_volume()
 
     def kubectl(self, *arguments: str, stdin: str = "") -> str:
