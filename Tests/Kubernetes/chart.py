@@ -166,6 +166,8 @@ class Restores(ReleaseGroup):
             lambda: release.helm("upgrade", "martlet", CHART, "--set", f"image={NEW},{SMALL}"),
         ):
             refused(retry, "a restore failed")
+        release.kubectl("delete", "job", "martlet-restore")
+        refused(retry, "a restore failed")
         release.helm("uninstall", "martlet")
         release.delete_data()
 

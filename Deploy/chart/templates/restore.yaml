@@ -17,6 +17,12 @@ one that loses its volume can only join. The claim is new, so there is no earlie
 {{- fail (printf "a restore failed or timed out: see `kubectl -n %s logs job/%s-restore`. %s" $namespace $name $remedy) }}
 {{- end }}
 
+{{- /* Without the job, its claim shows that an upgrade would bootstrap an empty cluster in place of the restore. */}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name) }}
+{{- if and (not .Release.IsInstall) (dig "metadata" "annotations" "helm.sh/hook" "" $claim) $state.pending (not (lookup "v1" "ConfigMap" $namespace (printf "%s-found" $name))) }}
+{{- fail (printf "a restore failed or timed out. %s" $remedy) }}
+{{- end }}
+
 {{- if not $restore.from }}
 {{- range $key, $value := $restore }}
 {{- if $value }}{{ fail (printf "restore.%s needs restore.from" $key) }}{{ end }}
