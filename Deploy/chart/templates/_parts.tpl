@@ -72,7 +72,7 @@ that happens only once may follow from a manifest alone.
 
 {{- $pending := .Release.IsInstall }}
 {{- if $pending }}
-{{- else if or $succeeded (dig "status" "readyReplicas" 0 $set) }}
+{{- else if or $succeeded (and (dig "status" "readyReplicas" 0 $set) (not (dig "data" "restored" "" $record))) }}
 {{- else if $record }}
 {{- $pending = and (dig "data" "requested" "" $record) (not (dig "data" "completed" "" $record)) }}
 {{- else if $jobs }}
