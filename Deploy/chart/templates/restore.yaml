@@ -100,6 +100,9 @@ spec:
           envFrom: [{secretRef: {name: {{ quote . }}}}]
           {{- end }}
           env:
+            # `settings` may refer to these two, as in the members' pods.
+            - {name: POD, value: {{ $name }}-0}
+            - {name: NAMESPACE, value: {{ quote $namespace }}}
             - {name: ETCD_NAME, value: {{ $name }}-0}
             - {name: ETCD_DATA_DIR, value: /var/lib/martlet/default}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://{{ $name }}-0.{{ $name }}.{{ $namespace }}.svc:2380"}
