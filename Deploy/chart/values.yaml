@@ -35,7 +35,7 @@ backup:
 # Starts the cluster from existing data. The Job RELEASE-restore fills the first member's volume, and the other members
 # copy from it. Only `helm install` does this, so the values may stay for upgrades, and a lost volume is never restored.
 #
-# - The installation is refused while a claim data-RELEASE-N exists. Delete those, or choose another release name.
+# - The installation is refused while a claim data-RELEASE-N exists, so remove these values before you reinstall.
 # - Helm waits for the Job. Raise its --timeout of five minutes for a large database.
 # - After a failure or a timeout, read `kubectl logs job/RELEASE-restore`. Then uninstall, delete that Job and the
 #   claim data-RELEASE-0, and install again.

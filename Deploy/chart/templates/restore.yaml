@@ -44,7 +44,10 @@ one that loses its volume can only join. The claim is new, so there is no earlie
 {{- end }}
 {{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
 {{- if regexMatch (printf "^data-%s-[0-9]+$" (regexQuoteMeta $name)) .metadata.name }}
-{{- fail (printf "the claim %s may hold an earlier cluster, so restore under another release name. %s" .metadata.name $remedy) }}
+{{- if eq .metadata.name (toString $restore.claim) }}
+{{- fail (printf "this release would use its source %s as a member's volume: choose another release name" .metadata.name) }}
+{{- end }}
+{{- fail (printf "the claim %s may hold an earlier cluster. To keep its data, install with bootstrap=false and without the restore values, or restore under another release name. %s" .metadata.name $remedy) }}
 {{- end }}
 {{- end }}
 # The StatefulSet adopts this claim by its name.
