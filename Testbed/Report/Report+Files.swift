@@ -15,11 +15,20 @@ extension Report {
     // MARK: JSON
 
     private static func object(_ members: KeyValuePairs<String, String>) -> String {
-        "{\(members.map { "\"\($0)\":\($1)" }.joined(separator: ","))}"
+        var json = JSONWriter()
+        json.beginObject()
+        for (name, value) in members {
+            json.key(name)
+            json.literal(value)
+        }
+        json.endObject()
+        return String(decoding: json.bytes, as: UTF8.self)
     }
 
     private static func list(_ elements: [String]) -> String {
-        "[\(elements.joined(separator: ","))]"
+        var json = JSONWriter()
+        json.array(of: elements) { $0.literal($1) }
+        return String(decoding: json.bytes, as: UTF8.self)
     }
 
     func json(of fault: Fault) -> String {
