@@ -155,7 +155,8 @@ extension AccessStory {
         case 1:
             let request = MemberListRequest(linearizable: draw.flag())
             try attempt(caller, .memberList, request.encoded(), verdict(isUser))
-        case 2: try attempt(caller, .alarm, AlarmRequest().encoded(), verdict(isUser))
+        case 2:
+            try attempt(caller, .alarm, AlarmRequest().encoded(), verdict(isUser || caller != nil))
         case 3: try attempt(caller, .userList, [], verdict(isRoot))
         case 4: try attempt(caller, .roleList, [], verdict(isRoot))
         case 5:
