@@ -112,7 +112,7 @@ import Transport
         #expect(written.utf8.count < LogLimits.textBytesMax + 2000)
         let object = try parsed(written)
         #expect((object["msg"] as? String)?.hasSuffix("é…(cut)") == true)
-        #expect(object.count == 3 + LogLimits.fieldsMax)
+        #expect(object.count == 4 + LogLimits.fieldsMax)
     }
 
     @Test(
