@@ -68,7 +68,6 @@ struct CommandSpec: Sendable {
         "initial-advertise-peer-urls",
     ]
 
-    /// The text of `--help`.
     var help: String {
         var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
         for flag in flags {

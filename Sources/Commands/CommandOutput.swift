@@ -9,7 +9,6 @@ enum WriteOutFormat: String, CaseIterable {
     case simple, table, json
 }
 
-/// A row of named values.
 struct OutputRow {
     /// A value with its JSON key and its table heading.
     struct Field {

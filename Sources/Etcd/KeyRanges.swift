@@ -40,7 +40,6 @@ package struct KeyRanges: Equatable {
 
     package var isEmpty: Bool { ranges.isEmpty }
 
-    /// The number of ranges.
     package var count: Int { ranges.count }
 
     package mutating func formUnion(_ other: KeyRanges) {

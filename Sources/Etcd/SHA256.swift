@@ -33,7 +33,6 @@ package final class SHA256 {
         return digest
     }
 
-    /// Returns the SHA-256 of `message`.
     package static func of(_ message: [UInt8]) -> [UInt8] {
         var digest = [UInt8](repeating: 0, count: 32)
         let code = EVP_Digest(message, message.count, &digest, nil, EVP_sha256(), nil)
@@ -41,7 +40,6 @@ package final class SHA256 {
         return digest
     }
 
-    /// Formats a digest in hexadecimal.
     package static func text(_ digest: [UInt8]) -> String {
         digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }

@@ -68,7 +68,6 @@
         case leaderlessWatchStays
         /// Periodic progress notifications are never sent.
         case progressNeverTold
-        /// A watch's event filters are ignored.
         case watchFilterIgnored
         /// Access is decided by the permissions from before the batch.
         case permissionOfOldRevision
@@ -92,7 +91,6 @@
         case quotaCauseForgotten
         /// A list sent in parts loses one row after each part.
         case partLosesRow
-        /// Any password is accepted.
         case anyPassword
         /// A new leader invalidates all logins.
         case loginsEndWithLeader

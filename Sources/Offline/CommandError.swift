@@ -10,7 +10,6 @@ package enum CommandError: Error, Equatable, CustomStringConvertible {
     case usage(String)
     /// The command refuses the operation, for the given reason.
     case refused(String)
-    /// A file has invalid content.
     case corrupt(file: String, reason: String)
     /// The store that is read or written failed.
     case store(StorageError, directory: String)

@@ -16,7 +16,6 @@ package final class OutputFile {
     private let scratch: String
     private var isFinished = false
 
-    /// The suffix of the temporary name.
     package static let unfinishedSuffix = ".part"
 
     /// Creates the temporary file; fails if `path` already exists.

@@ -3,7 +3,6 @@
 
 internal import Etcd
 
-/// The input of one query.
 struct QueryJob {
     var sql = ""
     /// The number of pages in the pinned state.

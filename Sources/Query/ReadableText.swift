@@ -41,7 +41,6 @@ package enum ReadableText {
         }
     }
 
-    /// A byte as two hexadecimal digits.
     package static func hexadecimal(_ byte: UInt8) -> String {
         (byte < 16 ? "0" : "") + String(byte, radix: 16)
     }

@@ -77,7 +77,6 @@ struct ClusterCA {
     }
 }
 
-/// Runs `body`, and converts a `TransportError` to a `CommandError`.
 func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError)
     -> Result
 {

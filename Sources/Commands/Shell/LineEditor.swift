@@ -6,7 +6,6 @@ internal import Glibc
 internal import Offline
 internal import Synchronization
 
-/// The result of reading the shell's input.
 enum ShellInput {
     case line(String)
     /// Ctrl-C.

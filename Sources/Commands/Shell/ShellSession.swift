@@ -84,7 +84,6 @@ final class ShellSession {
         return found.map(\.address)
     }
 
-    /// Runs one command, and prints its result.
     func run(_ line: String) throws(CommandError) {
         let words = line.split(separator: " ").map(String.init)
         if !ShellCommand.isDqlite, try runOwn(words) { return }

@@ -12,7 +12,6 @@ package struct DeferredLengths {
     private var openMessages: [(index: Int, prefixBytes: Int)] = []
     private var prefixBytes = 0
 
-    /// Reserves capacity for `capacity` bytes and `messages` nested messages.
     package init(capacity: Int = 0, messages: Int = 0) {
         content = ProtoWriter(capacity: capacity)
         prefixes.reserveCapacity(messages)

@@ -16,7 +16,6 @@ package struct ArchiveTarget {
     /// Warnings for the operator about the chosen state.
     package var warnings: [String] = []
 
-    /// The target's fields for JSON output.
     package var fields: [(String, JSON)] {
         [
             ("timeline", JSON(chain.name.timeline.idText)), ("chain", JSON(chain.name.text)),

@@ -20,7 +20,6 @@ enum DqliteChecksum {
         return rows
     }()
 
-    /// Returns the checksum of `bytes`, continuing from `sum`.
     static func of(_ bytes: UnsafeRawBufferPointer, after sum: UInt32 = 0) -> UInt32 {
         rows.withUnsafeBufferPointer { rows in
             func row(_ index: Int, _ byte: UInt64) -> UInt32 {

@@ -9,7 +9,6 @@ internal import Etcd
 internal import Member
 package import Storage
 
-/// The members of an etcd cluster.
 package struct EtcdMembers: Equatable, Sendable {
     /// Sorted by member ID.
     package private(set) var rows: [MemberRow] = []
@@ -134,7 +133,6 @@ struct EtcdMemberChange: FieldMessage {
     }
 }
 
-/// A member in etcd's JSON encoding.
 private struct EtcdMemberJSON {
     private(set) var row: MemberRow
     /// Whether the enclosing membership change promotes a learner.

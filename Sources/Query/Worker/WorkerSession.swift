@@ -3,7 +3,6 @@
 // Invariant: a worker is untrusted. Every length and page number is checked before it is used, the member does not
 // parse response messages, and a worker cannot fake a storage error.
 
-/// A query that runs in a worker.
 final class WorkerSession: QueryExecution {
     private static let violation = QueryFailure.crashed(
         "the worker process of the query sent an invalid message and was killed")

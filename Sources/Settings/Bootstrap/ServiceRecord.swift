@@ -4,7 +4,6 @@
 
 internal import CResolver
 
-/// A DNS SRV record.
 package struct ServiceRecord: Equatable, Sendable {
     /// Lower values are preferred.
     let priority: UInt16

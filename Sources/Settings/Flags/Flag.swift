@@ -174,7 +174,6 @@ package struct FlagValue: Sendable {
         }
     }
 
-    /// A list of URLs to listen on.
     static func bindURLs(_ field: Field<[EndpointURL]>, mayBeEmpty: Bool = false) -> FlagValue {
         urls(field, mayBeEmpty: mayBeEmpty, EndpointURL.bindList)
     }

@@ -31,7 +31,6 @@ package final class Monitor: @unchecked Sendable {
     }
 }
 
-/// A condition variable for use with a `Monitor`.
 package final class MonitorCondition: @unchecked Sendable {
     // @unchecked Sendable: the condition variable guards itself; the pointer never changes.
     private let condition: UnsafeMutablePointer<pthread_cond_t>

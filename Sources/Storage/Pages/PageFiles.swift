@@ -47,7 +47,6 @@ struct PageFiles {
 
     func sync() throws(DiskError) { try database.sync() }
 
-    /// Truncates `db` to `pageCount` pages.
     func truncate(to pageCount: UInt32) throws(DiskError) {
         try database.truncate(to: UInt64(pageCount) << PageLimits.pageShift)
     }

@@ -26,7 +26,6 @@ struct ReaderSlot: ~Copyable {
 
 struct ReaderSlots: ~Copyable {
     private let slots: UnsafeMutablePointer<ReaderSlot>
-    /// The slot reserved for the writer.
     let writer: UnsafeMutablePointer<ReaderSlot>
     /// The slot reserved for checkpoints, so that one can run even if readers occupy all other slots.
     let checkpoint: UnsafeMutablePointer<ReaderSlot>

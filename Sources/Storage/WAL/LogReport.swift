@@ -1,7 +1,6 @@
 // LogReport.swift: the results of the writes submitted to a log.
 // Belongs here: the kinds of result. Never here: the writing (LogStore), its threads (LogWriter.swift).
 
-/// A report from a log's writer to the log's owner.
 package enum LogReport: Equatable, Sendable {
     /// Everything up to this ticket is durable.
     case saved(through: LogTicket)

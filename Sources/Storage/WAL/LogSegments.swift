@@ -49,7 +49,6 @@ struct LogSegments {
     var active: LogSegment? { inUse.last }
     /// The bytes left in the active segment.
     var activeCapacity: Int { active.map { max(0, $0.size - $0.end) } ?? 0 }
-    /// The sequence number for the next spare.
     var nextSequence: UInt64 { (spares.last?.sequence ?? active?.sequence ?? 0) + 1 }
     var isFull: Bool { preallocationFoundDiskFull || writeFoundDiskFull }
 

@@ -135,7 +135,6 @@ extension LogHardState {
     static let payloadBytes = 8
 }
 
-/// Runs a disk call, wrapping its `DiskError` in a `StorageError`.
 @inline(__always)
 package func onDisk<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
     do throws(DiskError) {

@@ -108,7 +108,6 @@ public final class GRPCClient {
         }
     }
 
-    /// The `:scheme` and `:authority` of requests to `target`.
     static func origin(of target: ClientTarget) -> (scheme: String, authority: String) {
         (target.tls == nil ? "http" : "https", target.authority)
     }

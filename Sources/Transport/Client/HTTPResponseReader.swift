@@ -27,7 +27,6 @@ final class HTTPResponseReader {
 
     deinit { closeChannel() }
 
-    /// Whether any byte has arrived.
     var hasBegun: Bool { byteCount > 0 }
 
     /// Parses more bytes; returns the final response once it is complete.

@@ -50,7 +50,6 @@ package final class MethodTable: Sendable {
         self.paths = paths
     }
 
-    /// The index of the method with this path.
     func find(_ path: UnsafeRawBufferPointer) -> Int? {
         var position = Self.hash(path) & mask
         return paths.withUnsafeBytes { paths in

@@ -48,7 +48,6 @@ extension HTTP2Connection {
         return next
     }
 
-    /// Arms the loop's timer for the timeout of an incomplete request.
     func armRequestTimeout() {
         loop.arm(UInt64(lastReadNanoseconds + limits.requestTimeoutNanoseconds))
     }

@@ -67,7 +67,6 @@ extension HTTP2Connection {
         drainPingAckReceived()
     }
 
-    /// Whether there is memory for another long-lived call.
     var admitsLongLivedCall: Bool {
         calls.count <= Limits.guaranteedCalls
             || loop.memory.admits(longLived: 0, isLightlyLoaded: true)

@@ -28,7 +28,6 @@ enum HeaderFields {
                 | UInt8(NGHTTP2_NV_FLAG_NO_INDEX.rawValue))
     }
 
-    /// The `grpc-status` field.
     static func status(_ code: GRPCCode) -> nghttp2_nv {
         let value: StaticString =
             switch code {

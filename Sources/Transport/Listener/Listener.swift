@@ -127,7 +127,6 @@ public final class Listener: Sendable {
 /// Asks a connection's handlers to finish their open calls and then close.
 struct DrainEvent: Sendable {}
 
-/// The open connections of a listener.
 final class ConnectionSet: Sendable {
     private let max: Int
     private let channels = Mutex<[ObjectIdentifier: any Channel]>([:])

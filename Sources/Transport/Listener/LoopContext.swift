@@ -106,7 +106,6 @@ package final class LoopContext: @unchecked Sendable {
         connection.slot = -1
     }
 
-    /// Adds a connection to `accounts`.
     func register(_ account: WriteAccount) { accounts[ObjectIdentifier(account)] = account }
 
     func unregister(_ account: WriteAccount) {

@@ -102,14 +102,12 @@ enum ChainRules {
         return X509_cmp_timeframe(nil, begin, X509_get0_notAfter(certificate)) == 0
     }
 
-    /// OpenSSL's verify callback for client certificates.
     static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
         isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 
-    /// OpenSSL's verify callback for server certificates.
     static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
         isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)

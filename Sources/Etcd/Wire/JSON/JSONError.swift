@@ -15,7 +15,6 @@ package enum JSONError: Error, Equatable, Sendable {
     case badValue(offset: Int, type: String, field: String)
     /// A field appears twice, possibly once under each of its two names.
     case duplicate(offset: Int, field: String)
-    /// Two fields of the same oneof are set.
     case oneofSetTwice(offset: Int, field: String)
     /// Extra data follows the message.
     case trailing(offset: Int)

@@ -101,7 +101,6 @@ package struct DescriptorTable: Sendable {
         }
     }
 
-    /// Returns the index of the named message in `messages`.
     package func message(_ name: String) -> Int {
         guard let index = messageIndexes[name] else { preconditionFailure("no message \(name)") }
         return index
