@@ -79,7 +79,6 @@ extension Duration {
     }
 }
 
-/// The auto-compaction mode and its retention.
 package enum AutoCompaction: Equatable, Sendable {
     case off
     /// Keeps the history for this duration.

@@ -73,7 +73,6 @@ package struct ClusterSearch: Sendable {
     /// Whether this member has accepted a bootstrap request, which ends the search.
     package var isInitialMember: Bool { participant.proposal != nil }
 
-    /// The result of probing all addresses.
     package struct ProbeResult {
         /// The indexes of the addresses with a running member; this member asks them in turn to add it.
         package var running: [Int] = []
@@ -131,7 +130,6 @@ package struct ClusterSearch: Sendable {
         .with { ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs) }
     }
 
-    /// The result of a join request.
     package enum JoinOutcome: Equatable, Sendable {
         case joined(StoredIdentity)
         /// The cluster has reached its desired or its maximum size, so every other member would refuse too.

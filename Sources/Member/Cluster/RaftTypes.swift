@@ -25,7 +25,6 @@ extension StoreState {
 }
 
 extension PeerHello {
-    /// The member that sent the hello.
     package var sender: MemberID { MemberID(from) }
 }
 

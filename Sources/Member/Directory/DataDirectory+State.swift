@@ -26,10 +26,8 @@ extension DataDirectory {
         return try hasBegunMigration() ? .migrating : .none
     }
 
-    /// The file in which a migration records its state.
     package var migrationPath: String { "\(path)/\(FileName.migration)" }
 
-    /// Whether a migration has begun to build this store.
     package func hasBegunMigration() throws(StorageError) -> Bool { try has(migrationPath) }
 
     /// Creates the marker NEW; call this before the directory gets an identity.

@@ -21,7 +21,6 @@ package struct LogDirectory {
     /// The subdirectory of `--wal-dir` that holds the log; it keeps the log separate from etcd's files.
     package static let folderName = "martlet-log"
     package static let ownerName = "owner"
-    /// The files in a log directory that are not part of the log.
     private static let nonLogFileNames = [FileName.lock, ownerName, "\(ownerName).new"]
 
     private enum Finding {

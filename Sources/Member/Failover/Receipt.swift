@@ -68,7 +68,6 @@ struct EntryReceipts: WireMessage, Hashable {
 }
 
 extension EntryReceipts {
-    /// The receipts for the responses of a batch.
     init(of entry: EntryID, responses: [ProposedBatch.Response]) {
         var writer = ProtoWriter()
         var bytesLeft = ReplicaLimits.receiptBytesPerEntryMax

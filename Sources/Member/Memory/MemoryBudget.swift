@@ -200,7 +200,6 @@ package struct MemoryBudget: Equatable, Sendable {
 }
 
 extension ReplicaSettings {
-    /// Applies a memory budget to the replica's settings.
     package mutating func constrain(to budget: MemoryBudget) {
         memory = budget
         overlayBytesMax = budget.versionBytes

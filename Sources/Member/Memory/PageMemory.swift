@@ -4,7 +4,6 @@
 
 internal import Storage
 
-/// The page store's memory usage.
 protocol PageUsage: AnyObject {
     /// The size of all page versions.
     var overlayBytes: Int { get }

@@ -57,7 +57,6 @@ package struct MigrationRequest: FieldMessage, Hashable {
     }
 }
 
-/// The response to a `MigrationRequest`.
 package struct MigrationResponse: FieldMessage, Hashable {
     package enum Rejection: Int32 {
         case none = 0

@@ -88,7 +88,6 @@ package struct MigrationState: Equatable, Sendable {
     var vote = MemberID.nobody
     /// The complete, durable image that this member holds, if any.
     package var image: MigrationImage?
-    /// The ballot in which `image` was accepted.
     var imageBallot: UInt64 = 0
     /// The voters in the log from which `image` was built; empty if the local log has the same voters.
     var imageVoters: [MemberID] = []

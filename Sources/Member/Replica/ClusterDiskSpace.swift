@@ -10,7 +10,6 @@ internal import Storage
 struct ClusterDiskSpace {
     private let own: MemberID
     private var space: DiskSpaceMonitor
-    /// The peers that have reported a full disk.
     private var fullMembers: [MemberID] = []
     /// Whether writes that grow the store are refused, because the local disk or too many peers' disks are full.
     private(set) var isFull = false
@@ -64,7 +63,6 @@ struct ClusterDiskSpace {
         member == own ? space.isFull : fullMembers.contains(member)
     }
 
-    /// Whether the local disk is nearly full, or any of `members` has reported a full disk.
     func isAnyNearlyFull(of members: [MemberRow]) -> Bool {
         space.isNearlyFull
             || fullMembers.contains { full in members.contains { $0.member == full } }

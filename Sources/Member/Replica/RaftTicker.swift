@@ -4,7 +4,6 @@
 struct RaftTicker {
     private let milliseconds: UInt64
     private let lateMilliseconds: UInt64
-    /// When the next tick is due.
     private var next = Tick(milliseconds: 0)
 
     /// - Parameters:

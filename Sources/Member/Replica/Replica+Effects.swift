@@ -17,7 +17,6 @@ extension ReplicaOutput {
 }
 
 extension Replica {
-    /// Performs the effects of one Raft step.
     func perform(_ effects: Effects) throws(StorageError) {
         for message in effects.sendNow { output.send(message) }
         if effects.needsSave { try save(effects) }

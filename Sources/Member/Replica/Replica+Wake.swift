@@ -62,7 +62,6 @@ extension Replica {
         return wake.tick
     }
 
-    /// Returns when the leader's next background work is due.
     private func nextBackgroundWork(of executor: Executor) -> Tick? {
         var due = EarliestDeadline()
         due.add(executor.leases.nextDeadline.map { max($0, background.nextLeaseCheck) })

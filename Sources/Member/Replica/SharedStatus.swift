@@ -347,7 +347,6 @@ package final class SharedStatus: Sendable {
         set { atomicAlarms.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether the alarm CORRUPT is raised.
     package var isCorrupt: Bool { alarmKinds & 1 << UInt8(AlarmType.corrupt.rawValue) != 0 }
 
     /// Identifies the version of the published auth tables; when it changes, readers must reload them.

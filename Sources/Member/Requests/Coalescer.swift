@@ -11,7 +11,6 @@
 struct Coalescer {
     /// The value of `begun` when the last group was sent.
     private var begunAtLastSend = 0
-    /// The size of the last group.
     private(set) var lastGroupSize = 0
     /// The value of `begun` at which the next group is sent.
     private(set) var target = 0

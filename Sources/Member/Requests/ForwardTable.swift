@@ -218,7 +218,6 @@ struct ForwardTable {
         sequence >= first && sequence - first < UInt64(sent.count) ? Int(sequence - first) : nil
     }
 
-    /// Removes and returns the request with this sequence.
     mutating func take(_ sequence: UInt64) -> ReplicaRequest? {
         guard let position = position(of: sequence), let found = sent[position] else { return nil }
         sent[position] = nil

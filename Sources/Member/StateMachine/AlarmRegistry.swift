@@ -42,7 +42,6 @@ struct AlarmRegistry {
     /// Returns whether NOSPACE was raised because of a full disk and is still active.
     func isRaisedByDisk() throws(StorageError) -> Bool { try meta.value(.diskAlarm) != nil }
 
-    /// Whether any member has raised an alarm of this kind.
     func isRaised(_ kind: AlarmType) -> Bool { rows.contains { $0.kind == kind.rawValue } }
 
     /// The kinds that are raised, one bit each.

@@ -5,7 +5,6 @@
 package import Etcd
 package import Storage
 
-/// One change of one key.
 package struct ChangeEvent: Sendable {
     package let key: Bytes
     /// The new value; empty for a deletion.

@@ -6,7 +6,6 @@
 package import Etcd
 package import Storage
 
-/// Byte thresholds derived from the quota.
 package enum QuotaThresholds {
     /// The bytes that an empty store uses: one page for each table and index.
     private static let emptyStoreBytes: Int64 = 18 * 4096

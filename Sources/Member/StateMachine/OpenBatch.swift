@@ -24,7 +24,6 @@ struct OpenBatch {
     private var endedLeases: [Lease] = []
     /// The deletions caused by lease expiry.
     private(set) var expiries: [LeaseExpiry] = []
-    /// The ids of the leases that the batch has granted.
     private(set) var grants: [Int64] = []
 
     init(

@@ -67,7 +67,6 @@ package final class CheckpointWork: @unchecked Sendable {
     private var trend = LoadTrend()
     /// The page that the next scrub begins with.
     private var scrubPage: UInt32 = 1
-    /// Whether the final checkpoint of the shutdown was attempted.
     private var hasTriedFinalCheckpoint = false
     /// Whether the database file contains a partially written checkpoint.
     package private(set) var isWritingFile = false

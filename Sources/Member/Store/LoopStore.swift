@@ -213,7 +213,6 @@ package final class LoopStore {
 
 /// The state of the store that a read transaction sees.
 package struct StoreView: Equatable, Sendable {
-    /// The store's current revision.
     package var revision: Int64
     /// The compacted revision; -1 if never compacted (Rules.md C2).
     package var compacted: Int64

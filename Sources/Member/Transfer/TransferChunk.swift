@@ -18,9 +18,7 @@ package enum TransferChunk {
     case copiesEnd
     /// The metadata of the database state that the snapshot holds, sent before its pages.
     case state(StoreState)
-    /// Pages of the snapshot.
     case pages([UInt8])
-    /// The end of the snapshot.
     case end
 
     /// Whether the chunk carries page data and is therefore rate-limited.

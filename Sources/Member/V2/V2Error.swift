@@ -4,7 +4,6 @@
 
 internal import Formatting
 
-/// An API v2 error response.
 package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     /// etcd's error codes.
     package enum Code: UInt64, Sendable, CaseIterable {
@@ -43,7 +42,6 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
         self.init(code, Array(cause.utf8), at: index)
     }
 
-    /// The HTTP status code.
     package var status: Int {
         switch code {
         case .keyNotFound: 404

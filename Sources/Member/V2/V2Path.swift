@@ -37,7 +37,6 @@ package struct V2Path: Hashable, Sendable {
         self.init(root, names: names)
     }
 
-    /// Returns the path of the first `count` components.
     func text(ofFirst count: Int) -> [UInt8] { Self.text(names.prefix(count)) }
 
     private static func text(_ names: ArraySlice<[UInt8]>) -> [UInt8] {

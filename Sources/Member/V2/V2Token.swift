@@ -45,7 +45,6 @@ package struct V2Token: Hashable, Sendable {
         }
     }
 
-    /// Whether `id` has the form of a member ID.
     package static func isMemberID(_ id: [UInt8]) -> Bool {
         (1...idDigitsMax).contains(id.count) && isLowercaseHex(id)
     }

@@ -32,7 +32,6 @@ package enum V2AccessRequirement: Hashable, Sendable {
 }
 
 extension V2Reader {
-    /// Whether v2 auth is enabled.
     package func isV2AuthEnabled() throws(V2Failure) -> Bool {
         // Runs on every request, so it reads a single row and builds no path.
         try wrappingStorageErrors { () throws(StorageError) in

@@ -123,7 +123,6 @@ final class CallRunner {
     /// Called when the event loop has processed the input of a turn.
     func endTurn() { router.checkInvariants() }
 
-    /// Counts a stream message that was queued for the client.
     func countStreamMessage(of method: Method) {
         metrics.methods[method.rawValue].streamSent.increment()
     }

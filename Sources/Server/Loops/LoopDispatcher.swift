@@ -9,7 +9,6 @@ internal import Raft
 internal import Storage
 internal import Synchronization
 
-/// The mailbox of one event loop.
 final class LoopMailbox: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `messages` and `isScheduled`; `receiver` belongs to the loop.
     private let monitor = Monitor()

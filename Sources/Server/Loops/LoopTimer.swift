@@ -9,7 +9,6 @@ internal import Member
 internal import NIOCore
 internal import NIOPosix
 
-/// A timer of one event loop.
 final class LoopTimer: Sendable {
     fileprivate struct Setting {
         /// `LoopTimer.never` if the timer is disarmed.

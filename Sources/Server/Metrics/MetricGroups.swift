@@ -210,7 +210,6 @@ struct ServerMetrics: Sendable {
             "etcd_server_healthchecks_total", "Checks made for /livez and /readyz.", healthChecks)
     }
 
-    /// The latency histogram for an operation and its outcome.
     func applySeconds(_ operation: ApplyOperation, success: Bool) -> Histogram {
         apply[operation.rawValue * 2 + (success ? 1 : 0)]
     }

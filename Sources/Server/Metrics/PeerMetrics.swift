@@ -103,7 +103,6 @@ final class PeerMetrics: Sendable {
         }
     }
 
-    /// Whether this member is receiving a snapshot from any peer.
     var isReceivingSnapshot: Bool {
         members.withLock { $0 }.contains { $0.counts.snapshotsReceived.inflight.value > 0 }
     }

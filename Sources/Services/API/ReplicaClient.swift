@@ -17,7 +17,6 @@ package final class ReplicaClient {
     /// The memory charged for the calls in `table` and `reads`, which stay there even if their clients cancel.
     private var waitingBytes = 0
     private var isSweeping = false
-    /// When the newest read index request was submitted.
     private var readIndexRequestTime = Tick(milliseconds: 0)
     /// The total size of all responses that `complete` has sent.
     private var respondedBytes = 0

@@ -87,7 +87,6 @@ package final class RequestRouter {
         }
     }
 
-    /// Handles one request message of a call.
     package func receive(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
         do throws(CallFailure) {
             guard message.count <= method.requestBytesMax ?? .max else {

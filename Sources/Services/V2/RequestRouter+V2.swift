@@ -6,7 +6,6 @@ package import Etcd
 package import Member
 internal import Storage
 
-/// The client of an API v2 request.
 package struct V2Client {
     let credentials: Credentials
     let load: ConnectionLoad?

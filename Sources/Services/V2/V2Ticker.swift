@@ -11,7 +11,6 @@ internal import Storage
 package final class V2Ticker {
     private let context: LoopContext
     private let reportLeader: (MemberID?) -> Void
-    /// The applied index when the store was last read.
     private var lastReadIndex: LogIndex = .zero
     private var term: Term = .zero
     private var nextExpiry: Int64?

@@ -40,7 +40,6 @@ final class CatchUpStep {
     private var index = WatchIndex()
     /// The revision being scanned.
     private var current: Int64
-    /// The number of revisions that matched a watch.
     private var matchedRevisionCount = 0
     /// The size of the events, counted once per watch that receives them.
     private var byteCount = 0

@@ -198,7 +198,6 @@ package final class WatchHub {
         scheduleCatchUp()
     }
 
-    /// Sends a batch of events to the live watches.
     func deliver(_ batch: EventBatch) {
         guard let delivered else { return }
         precondition(
