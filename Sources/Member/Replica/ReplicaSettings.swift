@@ -27,7 +27,7 @@ package struct ReplicaSettings: Sendable {
     package var loopCount: Int
     /// Bytes of changed pages in memory, counting all versions, at which no batch starts and no entry is accepted.
     var overlayBytesMax: Int
-    /// The memory budget of caches and buffers; set by `keep(to:)`.
+    /// The memory budget of caches and buffers; set by `constrain(to:)`.
     package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
