@@ -83,6 +83,8 @@ let package = Package(
         .target(
             name: "CResolver", path: "Sources/CResolver", linkerSettings: [.linkedLibrary("resolv")]
         ),
+        // The command line, without /proc.
+        .target(name: "CArguments", path: "Sources/CArguments"),
         // Timers that can be postponed without a wake-up.
         .target(name: "CTimer", path: "Sources/CTimer"),
         // Starting and confining the worker processes of SQL.
@@ -99,7 +101,7 @@ let package = Package(
             path: "Sources/Storage", swiftSettings: strict),
         // Clocks and threads, kept apart so that deterministic modules cannot use them.
         .target(
-            name: "Machine", dependencies: ["Storage"], path: "Sources/Machine",
+            name: "Machine", dependencies: ["Storage", "CArguments"], path: "Sources/Machine",
             swiftSettings: strict),
         // The types of client calls and peer handshakes, shared by Transport and the request handlers.
         .target(name: "Calls", path: "Sources/Calls", swiftSettings: strict),

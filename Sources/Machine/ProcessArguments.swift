@@ -1,25 +1,15 @@
 // ProcessArguments.swift: the command line of this process.
 // Belongs here: getting it from the C library. Never here: what it means (Settings).
-// Swift's `CommandLine.arguments` needs /proc, and is empty without it. glibc passes argc, argv and envp to every
-// function in the section .init_array before `main` runs, whether or not /proc is mounted.
+// Swift's `CommandLine.arguments` needs /proc, and is empty without it.
 
+internal import CArguments
 internal import Glibc
-internal import Synchronization
-
-/// The address of argv; 0 until the C library has passed it.
-private let argvAddress = Atomic<UInt>(0)
-
-@section(".init_array") @used
-private let captureArguments: @convention(c) (Int32, UnsafeRawPointer?) -> Void = { _, argv in
-    argvAddress.store(UInt(bitPattern: argv), ordering: .relaxed)
-}
 
 package enum ProcessArguments {
     /// The program name, followed by the arguments.
     package static let all: [String] = {
-        let address = argvAddress.load(ordering: .relaxed)
         // Continuing without the flags would serve the wrong data directory, without TLS.
-        guard var next = UnsafePointer<UnsafePointer<CChar>?>(bitPattern: address) else {
+        guard var next = process_arguments() else {
             preconditionFailure("the C library did not pass the command line")
         }
         var arguments: [String] = []
