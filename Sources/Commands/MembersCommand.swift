@@ -137,7 +137,7 @@ enum MembersCommand {
         // A negative count only queries the desired size.
         var request = DeclareMembersRequest.with { $0.count = -1 }
         if let set = StatefulSet.current {
-            do throws(StatefulSet.RequestError) {
+            do throws(KubernetesError) {
                 // No member leaves in a full shutdown or a rolling update, so the cluster is not contacted.
                 guard let desired = try set.desiredState(), !desired.keepsThisPod else { return }
                 request = desired.request

@@ -170,7 +170,7 @@ final class AutomaticJoin: Sendable {
     private func declareDesiredSize(
         at target: MemberSeeds.Target, _ participant: ParticipantResponse
     ) -> Bool {
-        do throws(StatefulSet.RequestError) {
+        do throws(KubernetesError) {
             guard let desired = try StatefulSet.current?.desiredState() else { return false }
             _ = peerRequests.propose(.declareRequest, desired.request, at: target, participant)
             return desired.keepsThisPod

@@ -39,7 +39,7 @@ final class StatefulSetWatch: Sendable {
             var lastWarning = ""
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
                 guard status.leader == ownID else { continue }
-                do throws(StatefulSet.RequestError) {
+                do throws(KubernetesError) {
                     guard var desired = try set.desiredState()?.request else { continue }
                     desired.isCurrent = true
                     // Submit the count once per term, and again when it changes.
