@@ -16,7 +16,7 @@ spec:
 
 ---
 # Source: martlet/templates/role.yaml
-# Members may only read their StatefulSet, to get the desired replica count.
+# Members may only read their StatefulSet, for the desired replica count, and EndpointSlices, for their addresses.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -39,6 +39,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [martlet]
     verbs: [get]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
 
 ---
 # Source: martlet/templates/role.yaml
@@ -144,6 +147,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: ETCD_NAME, value: $(POD)}
             - {name: ETCD_MARTLET_MEMBERS, value: martlet.$(NAMESPACE).svc}
+            - {name: MARTLET_PEER_SERVICE, value: martlet.$(NAMESPACE).svc}
             - {name: ETCD_DATA_DIR, value: /var/lib/martlet/default}
             - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
             - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(POD).martlet.$(NAMESPACE).svc:2379"}

@@ -36,18 +36,23 @@ DNS_SECONDS = 2.0  # at most, from a change of pods to its answer
 
 
 class API(http.server.ThreadingHTTPServer):
-    """Answers what the manifest's Role allows: the StatefulSet as it is."""
+    """Answers what the manifest's Role allows: the StatefulSet and the EndpointSlices as they are."""
 
     daemon_threads = True
 
-    def __init__(self, host: str, authority: Authority, role: dict, state: Callable[[], dict]) -> None:
+    def __init__(self, host: str, authority: Authority, role: dict, state: Callable[[], dict],
+                 slices: Callable[[], dict]) -> None:
         super().__init__((host, 0), Request)
         self.ca, self.port = authority.cert, self.server_port
-        rule, = role["rules"]
+        rule, listing = role["rules"]
+        assert listing == {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list"]}
         assert (rule["apiGroups"], rule["resources"], rule["verbs"]) == (["apps"], ["statefulsets"], ["get"])
         name, = rule["resourceNames"]
-        self.allowed = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/{name}"
-        self.token, self.state = f"token-of-{name}", state
+        self.allowed = {
+            f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/{name}": state,
+            f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices"
+            f"?labelSelector=kubernetes.io%2Fservice-name%3D{name}": slices}
+        self.token = f"token-of-{name}"
         self.down = False
         pair = authority.issue("api", [host, "kubernetes.default.svc"])
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -67,10 +72,9 @@ class Request(http.server.BaseHTTPRequestHandler):
     server: API
 
     def do_GET(self) -> None:
-        allowed = (self.path.split("?")[0], self.headers["Authorization"]) == (
-            self.server.allowed, f"Bearer {self.server.token}")
+        allowed = self.path in self.server.allowed and self.headers["Authorization"] == f"Bearer {self.server.token}"
         code = 503 if self.server.down else 200 if allowed else 403
-        body = json.dumps(self.server.state() if code == 200 else {
+        body = json.dumps(self.server.allowed[self.path]() if code == 200 else {
             "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code}).encode()
         self.send_response(code)
         self.send_header("Content-Type", "application/json")
@@ -88,6 +92,7 @@ class Names:
     def __init__(self, host: str, folder: Path, late: random.Random) -> None:
         self.hosts, self.late, self.due = folder / "hosts", late, 0.0
         self.wanted = self.told = ""
+        self.frozen = False  # as a cache that never expires
         self.hosts.write_text("")
         self.process = subprocess.Popen(
             ["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--user=",
@@ -100,7 +105,7 @@ class Names:
         text = "".join(f"{host} {name}.{domain} {domain}\n" for name, host in sorted(pods.items()))
         if text != self.wanted:
             self.wanted, self.due = text, time.monotonic() + self.late.uniform(0, DNS_SECONDS)
-        if self.told != self.wanted and time.monotonic() >= self.due:
+        if not self.frozen and self.told != self.wanted and time.monotonic() >= self.due:
             self.hosts.write_text(text)
             self.process.send_signal(1)
             self.told = text
@@ -202,7 +207,11 @@ class StatefulSet:
         self.variables = {"KUBERNETES_SERVICE_HOST": outside, "KUBERNETES_SERVICE_PORT": str(self.api.port)}
 
     def _open_api(self, host: str) -> API:
-        return API(host, self.authority, the("Role", self.manifest), self._described)
+        return API(host, self.authority, the("Role", self.manifest), self._described, self._slices)
+
+    def _slices(self) -> dict:
+        endpoints = [{"addresses": [pod.host], "hostname": pod.name} for pod in list(self.pods.values())]
+        return {"kind": "EndpointSliceList", "items": [{"addressType": "IPv4", "endpoints": endpoints}]}
 
     def _folder(self, name: str, files: dict[str, str]) -> Path:
         folder = self.folder / name

@@ -58,7 +58,6 @@ make_root() { # KUBERNETES_VERSION ETCD_VERSION
   cp -r "$HERE/etc" "$ROOT"
   find "$ROOT/etc" -type f -exec sed -i \
     "s|@ADDRESS@|$ADDRESS|; s|@PODS@|$PODS|; s|@SERVICES@|$SERVICES|; s|@KUBERNETES@|$1|; s|@ETCD@|$2|" {} +
-  [ "${NODE_DNS_CACHE:-on}" = on ] || sed -i '/^  cache 30$/d' "$ROOT/etc/Corefile"
   ln -s ../run "$ROOT/var/run"
   ln -s ../proc/self/mounts "$ROOT/etc/mtab"
   cp -a /etc/{alternatives,ld.so.cache} "$ROOT/etc"

@@ -41,7 +41,7 @@ class Plain(ReleaseGroup):
         self.check_image(AGAIN)
 
     def revoke_the_role(self) -> None:
-        """Members may only read their StatefulSet, and the preStop hook says so when they may not."""
+        """Members may only read their StatefulSet and addresses, and the preStop hook says so when they may not."""
         def permissions(account: str) -> set[str]:
             listed = self.release.kubectl("auth", "can-i", "--list",
                                           f"--as=system:serviceaccount:{self.release.namespace}:{account}")
@@ -50,7 +50,8 @@ class Plain(ReleaseGroup):
         def hook() -> str:
             return self.release.exec("sh", "-c", "martlet leave --if-beyond 2>&1")
 
-        assert permissions("martlet") - permissions("default") == {"statefulsets.apps [] [martlet] [get]"}
+        assert permissions("martlet") - permissions("default") == {
+            "statefulsets.apps [] [martlet] [get]", "endpointslices.discovery.k8s.io [] [] [list]"}
         assert hook() == ""
         binding = self.release.kubectl("get", "rolebinding", "martlet", "-o", "json")
         self.release.kubectl("delete", "rolebinding", "martlet")

@@ -207,6 +207,24 @@ struct PeerNamesTests {
         try one.stop()
     }
 
+    @Test("lookup: an address that the authority withdraws is not used again")
+    func withdrawn() throws {
+        let one = try PeerTestMember(1)
+        let listed = Mutex(["10.0.0.1"])
+        let names = PeerResolver(authority: { _ in listed.withLock { $0 } })
+        func resolve() throws -> [String?] {
+            let promise = one.settings.group.next().makePromise(of: [SocketAddress].self)
+            names.resolve("pod.example", limits: PeerLimits(), for: promise)
+            return try promise.futureResult.wait().map(\.ipAddress)
+        }
+        #expect(try resolve() == ["10.0.0.1"])
+
+        listed.withLock { $0 = [] }
+
+        #expect(throws: PeerResolverError.unassigned) { try resolve() }
+        try one.stop()
+    }
+
     @Test("dial: whoever starts an attempt is told nothing before the call returns")
     func neverAtOnce() throws {
         let one = try PeerTestMember(1)

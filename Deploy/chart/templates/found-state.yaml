@@ -46,6 +46,9 @@ rules:
       - {{ $.Release.Name }}-{{ $number }}
       {{- end }}
     verbs: [get, delete]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -63,6 +63,7 @@ spec:
             - {name: ETCD_PEER_KEY_FILE, value: /tls/tls.key}
             - {name: ETCD_PEER_TRUSTED_CA_FILE, value: /tls/ca.crt}
           {{- if $state.live }}
+            - {name: MARTLET_PEER_SERVICE, value: {{ .Release.Name }}.$(NAMESPACE).svc}
             - {name: RELEASE, value: {{ quote .Release.Name }}}
             - {name: MEMBERS, value: {{ int .Values.members | quote }}}
           command: [sh, -c, {{ .Files.Get "bootstrap.sh" | quote }}, bootstrap]

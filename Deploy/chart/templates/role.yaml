@@ -1,4 +1,4 @@
-# Members may only read their StatefulSet, to get the desired replica count.
+# Members may only read their StatefulSet, for the desired replica count, and EndpointSlices, for their addresses.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -15,6 +15,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -53,6 +53,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: ETCD_NAME, value: $(POD)}
             - {name: ETCD_MARTLET_MEMBERS, value: {{ .Release.Name }}.$(NAMESPACE).svc}
+            - {name: MARTLET_PEER_SERVICE, value: {{ .Release.Name }}.$(NAMESPACE).svc}
             - {name: ETCD_DATA_DIR, value: /var/lib/martlet/default}
             - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
             - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(POD).{{ .Release.Name }}.$(NAMESPACE).svc:2379"}

@@ -51,9 +51,10 @@ package struct BootstrapClient {
         loop.scheduleTask(in: .seconds(timeoutSeconds)) { exchange.timeOut() }
         // The sender has no member ID yet, and may not know the cluster ID.
         let anonymous = PeerIdentity(clusterID: 0, memberID: 0, name: name)
-        let settings = PeerSettings(
+        var settings = PeerSettings(
             identity: anonymous, tls: tls, group: group, handler: exchange,
             report: { [logger] in logger.debug("\($0)") })
+        settings.resolver = ServiceEndpoints.peerResolver
         var peerURL = PeerURL(url)
         peerURL.address = address
         Self.dial(peerURL, settings, on: loop, retryDelay: Self.handshakeRetryDelay, for: exchange)

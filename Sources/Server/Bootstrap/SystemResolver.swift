@@ -8,7 +8,7 @@ internal import Machine
 package import Settings
 internal import Storage
 
-/// Queries the system's name servers; blocks, so it must not be used on an event loop.
+/// Queries `ServiceEndpoints` or the system's name servers; blocks, so it must not be used on an event loop.
 package struct SystemResolver: NameService {
     /// How long after `init` a lookup may still start; the C library limits each lookup to a few seconds.
     private static let timeoutNanoseconds: UInt64 = 30_000_000_000
@@ -32,6 +32,10 @@ package struct SystemResolver: NameService {
 
     package func addresses(_ host: String) throws(LookupError) -> [String] {
         try checkDeadline()
+        if let found = ServiceEndpoints.current?.addresses(of: host) {
+            guard !found.isEmpty else { throw .notFound }
+            return found
+        }
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?

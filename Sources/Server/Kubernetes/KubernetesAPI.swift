@@ -46,13 +46,13 @@ struct KubernetesAPI {
         }
         guard response.status != 404 else { return nil }
         guard response.status == 200 else {
+            let isDenied = response.status == 401 || response.status == 403
+            let advice =
+                isDenied
+                ? ": the pod's service account needs a role that allows it to \(permission)" : ""
             throw KubernetesError(
-                reason:
-                    """
-                    the API server returned status \(response.status): the pod's service account needs a role that \
-                    allows it to \(permission)
-                    """,
-                isDenied: response.status == 401 || response.status == 403)
+                reason: "the API server returned status \(response.status)\(advice)",
+                isDenied: isDenied)
         }
         do throws(JSONError) {
             return try JSONValue(response.body)
@@ -61,7 +61,8 @@ struct KubernetesAPI {
         }
     }
 
-    private static func file(_ name: String) throws(KubernetesError) -> String {
+    /// Reads a file of the service account.
+    static func file(_ name: String) throws(KubernetesError) -> String {
         do throws(ConfigurationError) {
             let bytes = try ConfigurationFile.readBytes("\(serviceAccountPath)/\(name)")
             return String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }

@@ -1,5 +1,5 @@
 // StatefulSetWatch.swift: the leader polls the replica count of its StatefulSet.
-// Belongs here: polling. Never here: the request (StatefulSet.swift), removing members (Replica+ScaleDown.swift).
+// Belongs here: polling, and logging failed requests. Never here: removing members (Replica+ScaleDown.swift).
 // Why: a pod on a failed host never runs its preStop hook, and a scale-up must be known before new members join.
 
 internal import Etcd
@@ -36,8 +36,15 @@ final class StatefulSetWatch: Sendable {
     func start() {
         _ = SystemThread { [self] in
             var declared: (request: DeclareMembersRequest, term: Term)?
-            var lastWarning = ""
+            var (lastWarning, lastLookupWarning) = ("", "")
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+                if let reason = ServiceEndpoints.current?.takeFailure(), reason != lastLookupWarning
+                {
+                    logger.warning(
+                        "cannot read the Service's endpoints; peers are resolved through DNS, which may be out of date",
+                        metadata: ["reason": "\(reason)"])
+                    lastLookupWarning = reason
+                }
                 guard status.leader == ownID else { continue }
                 do throws(KubernetesError) {
                     guard var desired = try set.desiredState()?.request else { continue }

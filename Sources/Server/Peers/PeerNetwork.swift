@@ -103,6 +103,7 @@ final class PeerNetwork: @unchecked Sendable {
             identity: identity, tls: tls, group: group, handler: self, limits: limits
         ) { [weak self] event in self?.report(event) }
         settings.clientRelay = callers
+        settings.resolver = ServiceEndpoints.peerResolver
         return settings
     }
 

@@ -115,6 +115,7 @@ struct PeerDial: Sendable {
         switch error {
         case PeerResolverError.unknown:
             "\(url.host) has no address: is the name right, and does DNS know it?"
+        case PeerResolverError.unassigned: "no route to \(url.host): its pod is not running"
         case PeerResolverError.timedOut:
             "DNS does not respond for \(url.host): are its name servers up?"
         case ChannelError.connectTimeout: "connection timed out: is the host up and the port open?"

@@ -55,7 +55,7 @@ public struct PeerSettings: Sendable {
     public var limits: PeerLimits
     /// Receives events for the log; called on event loops.
     public var report: @Sendable (PeerEvent) -> Void
-    var resolver = PeerResolver.shared
+    package var resolver = PeerResolver(authority: { _ in nil })
 
     /// Creates the settings.
     public init(

@@ -1,4 +1,4 @@
-// PeerResolver.swift: resolves the host names of other members with getaddrinfo.
+// PeerResolver.swift: resolves the host names of other members.
 // Belongs here: lookups, cached addresses, waiting callers. Never here: connecting (PeerDialer.swift).
 // getaddrinfo blocks while name servers are unresponsive. Each lookup therefore has its own thread, so that an
 // unresponsive DNS zone delays only the connections to members in that zone.
@@ -16,12 +16,14 @@ import Synchronization
 enum PeerResolverError: Error {
     /// The name has no address.
     case unknown
+    /// An authoritative source says that the name has no address, so its cached addresses are out of date.
+    case unassigned
     /// DNS did not respond in time.
     case timedOut
 }
 
 /// Resolves names, with at most one lookup in flight per name, and caches the latest results.
-final class PeerResolver: Sendable {
+package final class PeerResolver: Sendable {
     /// A blocking lookup; on success it returns at least one address.
     typealias Lookup = @Sendable (String) -> Result<[SocketAddress], PeerResolverError>
 
@@ -33,14 +35,21 @@ final class PeerResolver: Sendable {
         var waiting: [EventLoopPromise<[SocketAddress]>] = []
     }
 
-    /// The process-wide resolver, whose cache survives a restart of the member within the process.
-    static let shared = PeerResolver { host in PeerResolver.systemAddresses(of: host) }
-
     private let lookUp: Lookup
     private let names = Mutex<[Name]>([])
 
     init(lookUp: @escaping Lookup) {
         self.lookUp = lookUp
+    }
+
+    /// Creates a resolver that uses getaddrinfo only if `authority` returns nil instead of a host's IP addresses.
+    package convenience init(authority: @escaping @Sendable (String) -> [String]?) {
+        self.init(lookUp: { host in
+            guard let addresses = authority(host)?.compactMap(Self.literal) else {
+                return Self.systemAddresses(of: host)
+            }
+            return addresses.isEmpty ? .failure(.unassigned) : .success(addresses)
+        })
     }
 
     /// Completes `promise` with at least one address of the host, without ports.
@@ -119,6 +128,7 @@ final class PeerResolver: Sendable {
             guard let index = names.firstIndex(where: { $0.host == host }) else { return [] }
             names[index].isInFlight = false
             if case .success(let addresses) = found { names[index].known = addresses }
+            if case .failure(.unassigned) = found { names[index].known = [] }
             let known = names[index].known
             let waiting = names[index].waiting
             names[index].waiting = []
