@@ -1,6 +1,7 @@
 // NodeError.swift: startup errors of a member, with messages for operators.
 // Belongs here: wrapping the errors of components, with advice. Never here: the components' own messages.
 
+internal import Formatting
 internal import Member
 internal import Offline
 internal import Settings
@@ -26,8 +27,9 @@ enum NodeError: Error, CustomStringConvertible {
         case .storage(let error, let directory): error.advice(on: directory)
         case .volumeTooSmall(let directory, let free):
             """
-            not enough space for the WAL in \(directory): \(free >> 20) MiB are free, but a new member needs \
-            at least \(DataDirectory.firstStartBytes >> 20) MiB to start. Provide 512 MiB plus twice the database size
+            not enough space for the WAL in \(directory): \(Units.mebibytes(free)) are free, but a new member needs \
+            at least \(Units.mebibytes(DataDirectory.firstStartBytes)) to start. Provide 512 MiB plus twice the \
+            database size
             """
         case .bootstrap(let error): "\(error)"
         case .configuration(let error): "\(error)"
