@@ -86,8 +86,9 @@ struct ClusterArchiveCommands {
         guard flags.operands.count <= 1 else {
             throw .usage("expected at most one place; see --help")
         }
-        try requireArchive(try authorizedReports())
-        try requireFlagsOnAllMembers(try sendRequest(.read))
+        let before = try authorizedReports()
+        try requireArchive(before.reports)
+        try requireFlagsOnAllMembers(before.record, before.reports)
         let location =
             if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
         let (record, began) = (try sendRequest(.check), MonotonicClock.now)
@@ -132,7 +133,8 @@ struct ClusterArchiveCommands {
             )
         }
         // After a first start, only the test change may have made the leader record its place.
-        try requireFlagsOnAllMembers(try sendRequest(.read))
+        let after = try authorizedReports()
+        try requireFlagsOnAllMembers(after.record, after.reports)
         output.printLine(
             "the change reached \(location) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
                 + "restore returns it with revision \(target.revision)")
@@ -144,7 +146,7 @@ struct ClusterArchiveCommands {
     }
 
     private func takeBase() throws(CommandError) {
-        let before = try authorizedReports()
+        let before = try authorizedReports().reports
         try requireArchive(before)
         if before.contains(where: { $0.archive?.hasConflict == true }) {
             Console.warn(
@@ -174,7 +176,7 @@ struct ClusterArchiveCommands {
     }
 
     private func disable() throws(CommandError) {
-        let reports = try authorizedReports()
+        let reports = try authorizedReports().reports
         let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
         guard configured.isEmpty else {
             throw .refused(
@@ -218,10 +220,11 @@ struct ClusterArchiveCommands {
         (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
     }
 
-    /// The members' reports, after a request through the Raft log has confirmed that the caller is authorized.
-    private func authorizedReports() throws(CommandError) -> [MemberReport] {
-        _ = try sendRequest(.read)
-        return try reports()
+    /// The archive record and the members' reports; reading the record confirms that the caller is authorized.
+    private func authorizedReports() throws(CommandError) -> (
+        record: ArchiveRecord, reports: [MemberReport]
+    ) {
+        (try sendRequest(.read), try reports())
     }
 
     /// The archive progress reported by each member that currently writes the archive.
@@ -242,9 +245,10 @@ struct ClusterArchiveCommands {
     }
 
     /// Throws if leaders write the archive and any member that could lead is not known to have the backup flags.
-    private func requireFlagsOnAllMembers(_ record: ArchiveRecord) throws(CommandError) {
+    private func requireFlagsOnAllMembers(_ record: ArchiveRecord, _ reports: [MemberReport])
+        throws(CommandError)
+    {
         guard !record.location.isEmpty else { return }
-        let reports = try reports()
         let problems = (reports.first?.members ?? []).compactMap { member -> String? in
             let name = name(of: member.id, in: reports)
             guard let report = reports.first(where: { $0.id == member.id }) else {
