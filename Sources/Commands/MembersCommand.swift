@@ -134,8 +134,7 @@ enum MembersCommand {
                 "leave needs --if-beyond: a member leaves only when the cluster is scaled down")
         }
         let client = try PeerCommandClient(flags)
-        // A negative count only queries the desired size.
-        var request = DeclareMembersRequest.with { $0.count = -1 }
+        var request = PeerCommandClient.sizeQuery
         if let set = StatefulSet.current {
             do throws(KubernetesError) {
                 // No member leaves in a full shutdown or a rolling update, so the cluster is not contacted.

@@ -18,6 +18,8 @@ struct PeerCommandClient {
     private let peerRequests: PeerRequests
     private let deadline: UInt64
 
+    /// A negative count only queries the desired size, and changes nothing.
+    static var sizeQuery: DeclareMembersRequest { .with { $0.count = -1 } }
     private static let pauseNanoseconds: UInt64 = 500_000_000
     /// A member that does not respond to a probe within this time counts as down.
     private static let probeNanoseconds: UInt64 = 5_000_000_000
@@ -157,14 +159,14 @@ struct PeerCommandClient {
 
     /// Asks once whether this member is outside the desired size; false if no member responds.
     func isReportedSurplus() -> Bool {
-        let query = DeclareMembersRequest.with { $0.count = -1 }
-        guard case .message(let bytes) = propose(.declareRequest, query) else { return false }
+        guard case .message(let bytes) = propose(.declareRequest, Self.sizeQuery) else {
+            return false
+        }
         return DeclareMembersResponse(valid: bytes)?.surplus.contains(configuration.name) == true
     }
 
     func members() throws(CommandError) -> [MemberRow] {
-        // A negative count only queries, and changes nothing.
-        try declareDesiredSize(.with { $0.count = -1 }).members.map(MemberRow.init)
+        try declareDesiredSize(Self.sizeQuery).members.map(MemberRow.init)
     }
 
     /// The members that do not respond, have lost their data, or are cut off from the leader.
