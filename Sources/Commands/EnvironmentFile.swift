@@ -5,32 +5,46 @@
 internal import Settings
 
 enum EnvironmentFile {
+    /// The right side of an assignment.
+    private struct Value {
+        let text: Substring
+        private(set) var isQuoted = false
+        /// The value that the variable gets.
+        private(set) var content: String
+        /// The text after the closing quote, or all of it without quotes; nil if the quote does not end.
+        private(set) var unquoted: Substring?
+
+        init(_ text: Substring) {
+            (self.text, content, unquoted) = (text, String(text), text)
+            guard let quote = text.first, "\"'".contains(quote) else { return }
+            isQuoted = true
+            let inside = text.dropFirst()
+            unquoted = inside.firstIndex(of: quote).map { inside[$0...].dropFirst() }
+            if inside.last == quote { content = String(inside.dropLast()) }
+        }
+    }
+
     /// The text of a file, with Unix line ends and without a byte-order mark.
     static func text(at path: String) throws(ConfigurationError) -> String {
-        let text = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
-        return String(
-            text.trimmingPrefix("\u{feff}").map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
+        text(of: try ConfigurationFile.readBytes(path))
+    }
+
+    static func text(of bytes: [UInt8]) -> String {
+        String(
+            String(decoding: bytes, as: UTF8.self).trimmingPrefix("\u{feff}").map {
+                $0 == "\r\n" || $0 == "\r" ? "\n" : $0
+            })
     }
 
     /// Parses the variables; the last assignment of a name wins.
     static func variables(in text: String) -> [String: String] {
-        var variables: [String: String] = [:]
-        for (name, value) in assignments(in: text) {
-            let isQuoted =
-                value.count > 1 && value.first == value.last && "\"'".contains(value.prefix(1))
-            variables[name] = String(isQuoted ? value.dropFirst().dropLast() : value)
-        }
-        return variables
+        Dictionary(assignments(in: text).map { ($0.name, $0.value.content) }) { $1 }
     }
 
     /// The `ETCD_` variables with a comment after their value, which systemd reads as part of it, even after quotes.
     static func variablesWithComments(in text: String) -> [String] {
         assignments(in: text).filter { name, value in
-            guard name.hasPrefix("ETCD_") else { return false }
-            guard let quote = value.first, "\"'".contains(quote) else {
-                return hasComment(" " + value)
-            }
-            return hasComment(" " + value.dropFirst().drop { $0 != quote }.dropFirst())
+            name.hasPrefix("ETCD_") && hasComment(" " + (value.unquoted ?? ""))
         }.map(\.name)
     }
 
@@ -41,14 +55,14 @@ enum EnvironmentFile {
                 let name = line.trimmed.prefix { $0 == "_" || $0.isUppercase }
                 return name.hasPrefix("ETCD_") ? "\(name) has no =" : nil
             }
-            guard let first = value.first else { return nil }
+            guard let first = value.text.first else { return nil }
             if "“”„‘’".contains(first) { return "\(name) has typographic quotes" }
-            guard "\"'".contains(first) else { return nil }
-            guard value.dropFirst().contains(first) else {
+            guard value.isQuoted else { return nil }
+            guard value.unquoted != nil else {
                 return "the quote of \(name) does not end on its line"
             }
             let isAcceptable =
-                value.last == first || value.contains("#") || !name.hasPrefix("ETCD_")
+                value.text.last == first || value.text.contains("#") || !name.hasPrefix("ETCD_")
             return isAcceptable ? nil : "text follows the closing quote of \(name)"
         }
     }
@@ -68,7 +82,7 @@ enum EnvironmentFile {
         [" #", "\t#", "# "].contains { (mark: String) in value.contains(mark) }
     }
 
-    private static func assignments(in text: String) -> [(name: String, value: Substring)] {
+    private static func assignments(in text: String) -> [(name: String, value: Value)] {
         logicalLines(in: text).compactMap(assignment)
     }
 
@@ -97,10 +111,10 @@ enum EnvironmentFile {
         }.joined(separator: "\n")
     }
 
-    private static func assignment(_ line: Substring) -> (name: String, value: Substring)? {
+    private static func assignment(_ line: Substring) -> (name: String, value: Value)? {
         guard let equals = line.firstIndex(of: "=") else { return nil }
         let name = line[..<equals].trimmed.trimmingPrefix("export ").trimmed
-        return (String(name), line[equals...].dropFirst().trimmed)
+        return (String(name), Value(line[equals...].dropFirst().trimmed))
     }
 }
 

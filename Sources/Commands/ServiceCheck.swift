@@ -61,7 +61,7 @@ struct ServiceCheck {
             guard !bytes.contains(0) else {
                 return ["\(file) has zero bytes, as UTF-16 does: save it as UTF-8"]
             }
-            let text = try EnvironmentFile.text(at: file)
+            let text = EnvironmentFile.text(of: bytes)
             var errors = EnvironmentFile.variablesWithComments(in: text).map {
                 "systemd reads the # comment after \($0) in \(file) as part of the value: move it to its own line"
             }
