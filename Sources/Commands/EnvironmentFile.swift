@@ -1,6 +1,6 @@
 // EnvironmentFile.swift: files of variables, as systemd's EnvironmentFile= and shells read them.
 // Belongs here: their syntax. Never here: which files there are (LocalMember.swift, Init/).
-// Source: systemd.exec(5). Nothing is expanded.
+// Source: systemd.exec(5), and systemd's src/basic/env-file.c. Nothing is expanded.
 
 internal import Settings
 
@@ -17,21 +17,28 @@ enum EnvironmentFile {
         init(_ text: Substring) {
             (self.text, content, unquoted) = (text, String(text), text)
             guard let quote = text.first, "\"'".contains(quote) else { return }
-            isQuoted = true
-            let inside = text.dropFirst()
-            unquoted = inside.firstIndex(of: quote).map { inside[$0...].dropFirst() }
-            if inside.last == quote { content = String(inside.dropLast()) }
+            (isQuoted, unquoted) = (true, nil)
+            var (inside, rest) = ("", text.dropFirst())
+            while let character = rest.popFirst() {
+                if character == quote {
+                    unquoted = rest
+                    if rest.isEmpty { content = inside }
+                    return
+                } else if character == "\\", quote == "\"", let next = rest.popFirst() {
+                    if !"\"\\`$\n".contains(next) { inside.append(character) }
+                    if next != "\n" { inside.append(next) }
+                } else {
+                    inside.append(character)
+                }
+            }
         }
     }
 
     /// The text of a file, with Unix line ends and without a byte-order mark.
     static func text(at path: String) throws(ConfigurationError) -> String {
-        text(of: try ConfigurationFile.readBytes(path))
-    }
-
-    static func text(of bytes: [UInt8]) -> String {
-        String(
-            String(decoding: bytes, as: UTF8.self).trimmingPrefix("\u{feff}").map {
+        let text = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
+        return String(
+            text.trimmingPrefix("\u{feff}").map {
                 $0 == "\r\n" || $0 == "\r" ? "\n" : $0
             })
     }
@@ -88,10 +95,57 @@ enum EnvironmentFile {
 
     /// The lines that are not comments, with continued lines joined.
     private static func logicalLines(in text: String) -> [Substring] {
-        let lines = text.split(separator: "\n").filter { line in
-            line.first { !$0.isWhitespace }.map { !"#;".contains($0) } ?? false
+        var joined: [Substring] = []
+        for line in lines(in: text) where !line.trimmed.isEmpty && !isComment(line) {
+            let start = joined.last?.last == "\\" ? joined.removeLast().dropLast() : ""
+            joined.append(start + line)
         }
-        return lines.joined(separator: "\n").replacing("\\\n", with: "").split(separator: "\n")
+        return joined
+    }
+
+    /// Splits text at its line ends, except for those in a quoted value.
+    private static func lines(in text: String) -> [Substring] {
+        var (lines, rest) = ([Substring](), text[...])
+        repeat {
+            let line = quotedAssignment(atStartOf: rest) ?? firstLine(of: rest)
+            lines.append(line)
+            rest = rest[line.endIndex...]
+        } while rest.popFirst() != nil
+        return lines
+    }
+
+    /// All lines of an assignment whose value is in quotes; nil for anything else.
+    ///
+    /// A quote that encloses a comment or another setting was probably left open by mistake, and a CR would become part
+    /// of the value. These also return nil, so that `malformedLines` reports them.
+    private static func quotedAssignment(atStartOf text: Substring) -> Substring? {
+        guard !isComment(firstLine(of: text)), let equals = firstLine(of: text).firstIndex(of: "=")
+        else { return nil }
+        let value = Value(text[equals...].dropFirst().drop { $0 == " " || $0 == "\t" })
+        guard value.isQuoted, let tail = value.unquoted.map(firstLine), tail.trimmed.isEmpty else {
+            return nil
+        }
+        let all = text[..<tail.endIndex]
+        let isMistake = all.split(separator: "\n").dropFirst().contains {
+            isComment($0) || $0.contains("ETCD_")
+        }
+        return isMistake || all.utf8.contains(UInt8(ascii: "\r")) ? nil : all
+    }
+
+    private static func firstLine(of text: Substring) -> Substring {
+        text.prefix { $0 != "\n" && $0 != "\r\n" && $0 != "\r" }
+    }
+
+    private static func isComment(_ line: Substring) -> Bool {
+        ["#", ";"].contains(line.trimmed.first)
+    }
+
+    /// Whether a line other than a comment ends in a backslash and CRLF, of which systemd skips only the CR.
+    static func continuesLineWithCRLF(_ text: String) -> Bool {
+        lines(in: text).contains { line in
+            line.last == "\\" && text[line.endIndex...].first == "\r\n"
+                && (!isComment(line) || text[..<line.startIndex].hasSuffix("\\\n"))
+        }
     }
 
     /// The numbers of the lines whose `ETCD_` assignment systemd ignores, because of `export` or a byte-order mark.
@@ -106,7 +160,7 @@ enum EnvironmentFile {
 
     /// Returns `text` with every assignment of `name` set to `value`.
     static func setting(_ name: String, to value: String, in text: String) -> String {
-        text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+        lines(in: text).map { line in
             assignment(line)?.name == name ? line.prefix { $0 != "=" } + "=" + value : String(line)
         }.joined(separator: "\n")
     }

@@ -61,12 +61,12 @@ struct ServiceCheck {
             guard !bytes.contains(0) else {
                 return ["\(file) has zero bytes, as UTF-16 does: save it as UTF-8"]
             }
-            let text = EnvironmentFile.text(of: bytes)
+            let text = String(decoding: bytes, as: UTF8.self)
             var errors = EnvironmentFile.variablesWithComments(in: text).map {
                 "systemd reads the # comment after \($0) in \(file) as part of the value: move it to its own line"
             }
             errors += EnvironmentFile.malformedLines(in: text).map { "\(file): \($0)" }
-            if bytes.contains(Array("\\\r\n".utf8)) {
+            if EnvironmentFile.continuesLineWithCRLF(text) {
                 errors.append("systemd does not continue lines that end in CRLF: use LF in \(file)")
             }
             let lines = EnvironmentFile.linesThatSystemdIgnores(in: bytes)

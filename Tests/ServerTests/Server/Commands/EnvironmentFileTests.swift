@@ -63,6 +63,47 @@ import Testing
             ])
     }
 
+    @Test func aHashAfterAnEscapedQuoteIsNoComment() {
+        let text = #"ETCD_A="a\"b # c\\ \d""#
+        #expect(EnvironmentFile.variables(in: text) == ["ETCD_A": #"a"b # c\ \d"#])
+        #expect(EnvironmentFile.variablesWithComments(in: text).isEmpty)
+        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
+        // Single quotes have no escapes.
+        #expect(EnvironmentFile.variablesWithComments(in: #"ETCD_A='a\' # c'"#) == ["ETCD_A"])
+    }
+
+    @Test func aQuotedValueMaySpanLines() {
+        let text = "ETCD_A=\"a=1,\n\nb=2\"\nETCD_B='c\nd # e' \nETCD_C=\"f\\\ng\"\n"
+        #expect(
+            EnvironmentFile.variables(in: text) == [
+                "ETCD_A": "a=1,\n\nb=2", "ETCD_B": "c\nd # e", "ETCD_C": "fg",
+            ])
+        #expect(EnvironmentFile.variablesWithComments(in: text).isEmpty)
+        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1,\n2'\nB=1\n") == "A=3\nB=1\n")
+    }
+
+    @Test func aQuoteThatEnclosesTooMuchIsFound() {
+        for value in [
+            "'a\r\nb'\r\n", "'a\nETCD_B=b'", "'a\n# the members'", "'a\nb' # c", #""a\""#,
+        ] {
+            #expect(
+                EnvironmentFile.malformedLines(in: "ETCD_A=\(value)") == [
+                    "the quote of ETCD_A does not end on its line"
+                ])
+        }
+    }
+
+    @Test func onlyACommentMayEndInABackslashAndCRLF() {
+        let text = "\u{feff}# C:\\\r\nETCD_A='1'\r\n ; D:\\\r\nETCD_B=2\r\n"
+        #expect(!EnvironmentFile.continuesLineWithCRLF(text))
+        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
+        #expect(EnvironmentFile.variables(in: text) == ["ETCD_A": "1", "ETCD_B": "2"])
+        for value in ["a\\\r\nb", "\"a\\\r\nb\"", "a\\\n#b\\\r\nc"] {
+            #expect(EnvironmentFile.continuesLineWithCRLF("ETCD_A=\(value)"))
+        }
+    }
+
     @Test func aCarriageReturnBeforeALineFeedIsFound() {
         #expect(EnvironmentFile.errors(inValuesOf: ["ETCD_NAME": "a\r\n"]).count == 1)
     }
