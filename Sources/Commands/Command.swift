@@ -7,19 +7,11 @@ struct Command: Sendable {
     /// The command's name, such as `["snapshot", "restore"]`.
     let words: [String]
     /// Other one-word names, which the list of commands does not show.
-    let aliases: [String]
+    var aliases: [String] = []
     let spec: CommandSpec
     /// If set, the exit status for every error; for commands that give other statuses their own meaning.
-    private let failureStatus: Int32?
+    var failureStatus: Int32?
     let run: @Sendable (CommandFlags) throws(CommandError) -> Void
-
-    init(
-        words: [String], aliases: [String] = [], spec: CommandSpec, failureStatus: Int32? = nil,
-        run: @escaping @Sendable (CommandFlags) throws(CommandError) -> Void
-    ) {
-        (self.words, self.spec, self.run) = (words, spec, run)
-        (self.aliases, self.failureStatus) = (aliases, failureStatus)
-    }
 
     /// Parses the arguments and runs the command; returns the process's exit status.
     func execute(_ arguments: [String]) -> Int32 {

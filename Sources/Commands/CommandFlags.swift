@@ -39,23 +39,10 @@ struct CommandSpec: Sendable {
     /// The required number of positional arguments.
     let fileCount: Int
     /// Whether more than `fileCount` positional arguments are allowed.
-    let takesMoreFiles: Bool
+    var takesMoreFiles = false
     let flags: [CommandFlag]
     /// The server flags that the command also accepts, with the same meaning.
-    let shared: [String]
-
-    init(
-        usage: String, purpose: String, summary: String, fileCount: Int,
-        takesMoreFiles: Bool = false, flags: [CommandFlag], shared: [String]
-    ) {
-        self.usage = usage
-        self.purpose = purpose
-        self.summary = summary
-        self.fileCount = fileCount
-        self.takesMoreFiles = takesMoreFiles
-        self.flags = flags
-        self.shared = shared
-    }
+    var shared: [String] = []
 
     /// The command's name, taken from the start of `usage`.
     var name: String {

@@ -22,7 +22,7 @@ enum FormatCommand {
                 releases: the command then waits until all values are plain again. If it is interrupted, the
                 conversion continues. Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
                 """,
-            fileCount: 0, takesMoreFiles: true, flags: EndpointFlags.all, shared: []),
+            fileCount: 0, takesMoreFiles: true, flags: EndpointFlags.all),
         run: run)
 
     /// How often to try raising the format while members seem unreachable, as an idle one may not have reported yet.

@@ -22,7 +22,7 @@ enum SnapshotSaveCommand {
                 such as ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 1,
-            flags: EndpointFlags.all, shared: []),
+            flags: EndpointFlags.all),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

@@ -50,8 +50,7 @@ struct BackupCommands {
             flags: [
                 CommandFlag("timeline", default: "", "The only timeline to look at."),
                 OutputFormat.flag,
-            ],
-            shared: [])
+            ])
         return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in
             let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
             var catalog = try ArchiveLocation.open(flags.files[0])

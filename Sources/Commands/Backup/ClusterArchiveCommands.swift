@@ -65,7 +65,7 @@ struct ClusterArchiveCommands {
             summary: summary
                 + "\nFlags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.",
             fileCount: 0, takesMoreFiles: usage.contains(" "),
-            flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all, shared: [])
+            flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all)
         return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
             (flags) throws(CommandError) in
             let text = wait == nil ? "0s" : flags.text("wait")

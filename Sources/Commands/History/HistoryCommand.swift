@@ -24,7 +24,7 @@ struct HistoryCommand {
                     "Where the list starts: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + EndpointFlags.all, shared: [])
+            ] + EndpointFlags.all)
     ) { (flags) throws(CommandError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(

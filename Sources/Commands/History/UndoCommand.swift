@@ -47,7 +47,7 @@ struct UndoCommand {
                     "reverse", default: "",
                     "Undo an earlier undo from its plan file, also after a compaction."),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + EndpointFlags.all, shared: []),
+            ] + EndpointFlags.all),
         run: run)
 
     /// The flags that select the keys and the point in time.

@@ -26,7 +26,7 @@ enum CertCommand {
                 is unreadable, does not fit its key, is not from this CA, or expires within 14 days. "martlet status"
                 shows the certificates that the members actually use.
                 """,
-            fileCount: 0, flags: [folderFlag], shared: []),
+            fileCount: 0, flags: [folderFlag]),
         run: listAll)
 
     private static func listAll(_ flags: CommandFlags) throws(CommandError) {
@@ -94,8 +94,7 @@ enum CertCommand {
                 certificates are renewed together with it.
                 """,
             fileCount: 0, takesMoreFiles: true,
-            flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag],
-            shared: []),
+            flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag]),
         run: renewSome)
 
     private static func renewSome(_ flags: CommandFlags) throws(CommandError) {
@@ -145,8 +144,7 @@ enum CertCommand {
                 Writes the folder of another member, and adds its address to the settings in all other folders. The
                 member joins the cluster when it is started. Ports are given as for "martlet init".
                 """,
-            fileCount: 1, flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag],
-            shared: []),
+            fileCount: 1, flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag]),
         run: addOneMember)
 
     private static func addOneMember(_ flags: CommandFlags) throws(CommandError) {
@@ -185,7 +183,7 @@ enum CertCommand {
                 Writes a folder with a client certificate and the variables for etcdctl. If authentication is enabled,
                 the client is the user NAME. Otherwise every client has full access.
                 """,
-            fileCount: 1, flags: [folderFlag, InitCommand.daysFlag], shared: []),
+            fileCount: 1, flags: [folderFlag, InitCommand.daysFlag]),
         run: addOneClient)
 
     private static func addOneClient(_ flags: CommandFlags) throws(CommandError) {

@@ -27,7 +27,7 @@ enum InitCommand {
                         + "metrics, and HOST:PORT:PORT:PORT sets all three. The defaults are 2379, 2380 and 2381."
                 ),
                 CommandFlag("out", default: "", "Directory to create."), hostsFlag, daysFlag,
-            ], shared: []),
+            ]),
         run: run)
 
     static let hostsFlag = CommandFlag(

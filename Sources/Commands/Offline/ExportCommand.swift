@@ -28,8 +28,7 @@ enum ExportCommand {
                 CommandFlag("output", default: "", "Output file. It must not exist yet."),
                 CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
                 ImportCommand.logFolder,
-            ] + KineOptions.flags,
-            shared: []),
+            ] + KineOptions.flags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

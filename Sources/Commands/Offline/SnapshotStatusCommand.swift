@@ -20,7 +20,7 @@ enum SnapshotStatusCommand {
                 CommandFlag(
                     "write-out", short: "w", default: "simple",
                     "Output format: simple, table or json.")
-            ], shared: []),
+            ]),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

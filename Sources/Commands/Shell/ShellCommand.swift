@@ -20,7 +20,7 @@ enum ShellCommand {
                 .help lists the commands and tables. Flags default to etcdctl's environment variables, or to
                 the member on this machine.
                 """,
-            fileCount: 0, takesMoreFiles: true, flags: flags, shared: []),
+            fileCount: 0, takesMoreFiles: true, flags: flags),
         run: { flags in
             do throws(CommandError) {
                 try ShellCommand.run(flags)

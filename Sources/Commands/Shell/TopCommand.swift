@@ -21,7 +21,7 @@ enum TopCommand {
             flags: [
                 CommandFlag("interval", default: "5", "Refresh interval in seconds."),
                 CommandFlag("lines", default: "15", "Number of prefixes and clients to show."),
-            ] + ShellCommand.flags, shared: []),
+            ] + ShellCommand.flags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

@@ -29,7 +29,7 @@ enum StatusCommand {
                 CommandFlag(
                     "ignore", default: "", isList: true,
                     "Comma-separated findings to leave out, such as no-backups."),
-            ] + EndpointFlags.all, shared: []),
+            ] + EndpointFlags.all),
         failureStatus: 3, run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

@@ -107,7 +107,8 @@ struct K8sDqliteStart {
 
     private func performMigration(_ node: K8sDqliteNode) throws(CommandError) {
         let agreement = MigrationAgreement(
-            configuration, directory, from: .k8sDqlite(settings), logger)
+            configuration: configuration, directory: directory, origin: .k8sDqlite(settings),
+            logger: logger)
         let (cluster, id) = (try clusterID(), try ownID(in: node))
         let identity = Identity(clusterID: cluster, memberID: id)
         let rows = node.peers.map { peer in

@@ -72,7 +72,8 @@ struct EtcdMigration {
     }
 
     private func performMigration() throws(CommandError) {
-        let agreement = MigrationAgreement(configuration, directory, from: .etcd, logger)
+        let agreement = MigrationAgreement(
+            configuration: configuration, directory: directory, origin: .etcd, logger: logger)
         let member = try etcd.open()
         let stored = try agreement.earlierState(member.outline)
         guard member.members.rows.contains(where: { $0.member == member.identity.member }) else {

@@ -23,16 +23,6 @@ struct MigrationAgreement {
     let logger: Logger
     private let began = MonotonicClock.nanoseconds
 
-    init(
-        _ configuration: Configuration, _ directory: DataDirectory, from origin: MigrationOrigin,
-        _ logger: Logger
-    ) {
-        self.configuration = configuration
-        self.directory = directory
-        self.origin = origin
-        self.logger = logger
-    }
-
     private var files: MigrationFiles { MigrationFiles(directory) }
 
     /// The vote state that this member persisted at an earlier start; nil if there is none.
