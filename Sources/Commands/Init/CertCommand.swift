@@ -36,9 +36,7 @@ enum CertCommand {
         let ca =
             InputFile.isFile("\(folder.path)/ca/ca.key")
             ? try folder.ca().certificate
-            : try withCertificateErrors { () throws(TransportError) in
-                try Certificate.first(in: folder.caFile)
-            }
+            : try refusingOnError { try Certificate.first(in: folder.caFile) }
         var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
         var due: [String] = []
         for holder in [nil] + holders.map(Optional.some) {

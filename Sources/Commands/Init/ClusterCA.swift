@@ -3,6 +3,7 @@
 
 internal import Machine
 internal import Offline
+internal import Server
 internal import Transport
 
 struct ClusterCA {
@@ -16,7 +17,7 @@ struct ClusterCA {
 
     /// Creates a CA for certificates that are valid for `days`.
     init(days: Int) throws(CommandError) {
-        let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
+        let key = try refusingOnError { try PrivateKey() }
         // The name is random because OpenSSL may pick the wrong one of two CAs with the same subject.
         let name = "martlet-ca-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
         (self.key, certificate) = (key, try Self.selfSigned(name, key, days: days))
@@ -24,12 +25,8 @@ struct ClusterCA {
 
     /// Reads a CA, whether or not it has expired.
     init(certificateFile: String, keyFile: String) throws(CommandError) {
-        let key = try withCertificateErrors { () throws(TransportError) in
-            try PrivateKey(in: keyFile)
-        }
-        let all = try withCertificateErrors { () throws(TransportError) in
-            try Certificate.all(in: certificateFile)
-        }
+        let key = try refusingOnError { try PrivateKey(in: keyFile) }
+        let all = try refusingOnError { try Certificate.all(in: certificateFile) }
         guard let own = all.first(where: { $0.belongs(to: key) }) else {
             throw .refused("\(keyFile) is not the key of \(certificateFile): nothing was changed")
         }
@@ -51,8 +48,7 @@ struct ClusterCA {
         let request = CertificateRequest(
             commonName: name, purpose: .ca, days: days + extraValidityDays,
             backdatedSeconds: backdatedSeconds)
-        return try withCertificateErrors { () throws(TransportError) in try request.issue(for: key)
-        }
+        return try refusingOnError { try request.issue(for: key) }
     }
 
     /// Whether the CA is valid now and for at least `days` more days.
@@ -71,19 +67,7 @@ struct ClusterCA {
     ) throws(CommandError) -> Certificate {
         let request = CertificateRequest(
             commonName: name, purpose: purpose, days: days, backdatedSeconds: Self.backdatedSeconds)
-        return try withCertificateErrors { () throws(TransportError) in
-            try request.issue(for: subject, by: (certificate, key))
-        }
-    }
-}
-
-func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError)
-    -> Result
-{
-    do throws(TransportError) {
-        return try body()
-    } catch {
-        throw .refused("\(error)")
+        return try refusingOnError { try request.issue(for: subject, by: (certificate, key)) }
     }
 }
 

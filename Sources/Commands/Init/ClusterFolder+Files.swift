@@ -5,6 +5,7 @@ internal import Etcd
 internal import Glibc
 internal import Member
 internal import Offline
+internal import Server
 internal import Storage
 
 extension ClusterFolder {
@@ -23,13 +24,12 @@ extension ClusterFolder {
         let folders = Set(files.keys.filter { $0.contains("/") }.map { $0.splitOnce(at: "/").0 })
         do throws(CommandError) {
             for name in folders {
-                try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
-                }
+                try refusingOnError { try disk.createDirectory("\(scratch)/\(name)") }
                 // Copying a folder may copy its mode to /etc/martlet, which the service must be able to enter.
                 if name != Self.caName { chmod("\(scratch)/\(name)", 0o755) }
             }
             for (name, text) in files { try write("\(scratch)/\(name)", text) }
-            try onDisk { () throws(DiskError) in try disk.syncDirectory(scratch) }
+            try refusingOnError { try disk.syncDirectory(scratch) }
             guard chmod(scratch, mode) == 0, rename(scratch, folder) == 0 else {
                 let isTaken = [ENOTEMPTY, EEXIST, ENOTDIR, EBUSY, EINVAL].contains(errno)
                 throw .refused(
@@ -43,7 +43,7 @@ extension ClusterFolder {
             }
             throw error
         }
-        try onDisk { () throws(DiskError) in try disk.syncDirectory(parent) }
+        try refusingOnError { try disk.syncDirectory(parent) }
     }
 
     /// Replaces a file atomically; key files are readable only by their owner.
@@ -74,15 +74,5 @@ extension ClusterFolder {
         var parent = stat()
         guard geteuid() == 0, stat(DataDirectory.parent(of: path), &parent) == 0 else { return }
         lchown(path, parent.st_uid, parent.st_gid)
-    }
-
-    func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(CommandError)
-        -> Result
-    {
-        do throws(DiskError) {
-            return try body()
-        } catch {
-            throw .refused("\(error)")
-        }
     }
 }

@@ -12,6 +12,7 @@ internal import Etcd
 internal import Glibc
 internal import Member
 internal import Offline
+internal import Server
 internal import Settings
 internal import Storage
 internal import Transport
@@ -80,7 +81,7 @@ struct ClusterFolder {
     /// Returns the members and then the clients, each sorted by name length and then by name.
     func holders() throws(CommandError) -> [Holder] {
         try checkExists()
-        let names = try onDisk { () throws(DiskError) in try disk.list(path) }
+        let names = try refusingOnError { try disk.list(path) }
             .filter { !$0.hasPrefix(".") }.sorted { ($0.count, $0) < ($1.count, $1) }
         var (members, clients) = ([Holder](), [Holder]())
         for name in names {
@@ -125,11 +126,7 @@ struct ClusterFolder {
     }
 
     private func text(_ file: String) throws(CommandError) -> String {
-        do throws(ConfigurationError) {
-            return try EnvironmentFile.text(at: "\(path)/\(file)")
-        } catch {
-            throw .refused("\(error)")
-        }
+        try refusingOnError { try EnvironmentFile.text(at: "\(path)/\(file)") }
     }
 
     // MARK: writing
@@ -171,9 +168,7 @@ struct ClusterFolder {
     {
         let keyFile = keyFile(of: holder)
         let hasKey = InputFile.isFile(keyFile)
-        let key = try withCertificateErrors { () throws(TransportError) in
-            try hasKey ? PrivateKey(in: keyFile) : PrivateKey()
-        }
+        let key = try refusingOnError { try hasKey ? PrivateKey(in: keyFile) : PrivateKey() }
         var kept: [String] = []
         do throws(TransportError) {
             let former = try Certificate.first(in: certificateFile(of: holder))
@@ -233,7 +228,7 @@ struct ClusterFolder {
         token: String,
         hosts: [String], days: Int
     ) throws(CommandError) -> [String: String] {
-        let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
+        let key = try refusingOnError { try PrivateKey() }
         var files = [
             "ca.pem": ca.certificate.pem, "\(holder.stem).key": key.pem,
             "\(holder.stem).pem": try issue(holder, key, ca, hosts: hosts, days: days).pem,

@@ -58,14 +58,12 @@ package enum ArchiveLocation {
         } catch {
             throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
         }
-        do throws(ConfigurationError) {
-            let bucket = S3Bucket(
-                location, try BucketAccess(ProcessArguments.environment, for: text, read: readText))
-            for warning in bucket.warnings { Console.warn(warning) }
-            return { S3Archive(bucket, root: $0) }
-        } catch {
-            throw .refused("\(error)")
+        let access = try refusingOnError {
+            try BucketAccess(ProcessArguments.environment, for: text, read: readText)
         }
+        let bucket = S3Bucket(location, access)
+        for warning in bucket.warnings { Console.warn(warning) }
+        return { S3Archive(bucket, root: $0) }
     }
 
     /// The text of a small file; nil if it cannot be read.

@@ -118,10 +118,8 @@ final class BackupUploader: Sendable {
     }
 
     private func open(_ name: BackupName) throws(S3Error) -> any DiskFile {
-        do throws(DiskError) {
-            return try PosixDisk().open("\(directory)/\(name.text)", create: false)
-        } catch {
-            throw .file(error)
+        try wrappingErrors(in: S3Error.file) { () throws(DiskError) in
+            try PosixDisk().open("\(directory)/\(name.text)", create: false)
         }
     }
 }

@@ -110,11 +110,11 @@ struct BackupWriter {
     func copyState(
         onProgress: (SnapshotReader) -> Void = { _ in }
     ) throws(BackupError) -> Copy {
-        let source = try withStorageErrors { () throws(StorageError) in
+        let source = try wrappingErrors(in: BackupError.storage) { () throws(StorageError) in
             try pages.openPlainSnapshot()
         }
         onProgress(source)
-        while try !withStorageErrors({ () throws(StorageError) in try source.measure() }) {
+        while try !wrappingErrors(in: BackupError.storage, source.measure) {
             guard !stopping.isTriggered else { throw .stopped }
             guard !source.isTooOld() else { throw .tooSlow }
             onProgress(source)
@@ -142,12 +142,8 @@ struct BackupWriter {
 
     /// Throws if a backup of this size would leave too little free space.
     func checkSpace(for bytes: UInt64) throws(BackupError) {
-        let free = try withStorageErrors { () throws(StorageError) in
-            do throws(DiskError) {
-                return try disk.freeBytes(directory)
-            } catch {
-                throw .disk(error)
-            }
+        let free = try withDiskErrors { () throws(DiskError) in
+            try disk.freeBytes(directory)
         }
         let isShared = PosixDisk().sharesSpace(directory, with: dataDirectory)
         let needed = bytes + (isShared ? Self.storeReserveBytes : Self.reserveBytes)
@@ -171,7 +167,7 @@ struct BackupWriter {
             guard !source.isTooOld() else { throw .tooSlow }
             var chunk: [UInt8] = []
             chunk.reserveCapacity(Self.pagesPerChunk * PageLimits.pageBytes)
-            let count = try withStorageErrors { () throws(StorageError) in
+            let count = try wrappingErrors(in: BackupError.storage) { () throws(StorageError) in
                 try source.read(pages: Self.pagesPerChunk, into: &chunk)
             }
             guard count > 0 else { return offset }
@@ -193,7 +189,7 @@ struct BackupWriter {
     ///
     /// - Parameter revision: the backup's revision; nil for the current committed revision.
     private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
-        let incarnation = try withStorageErrors { () throws(StorageError) in
+        let incarnation = try wrappingErrors(in: BackupError.storage) { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.incarnation()
         }
         return BackupName(
@@ -219,12 +215,8 @@ struct BackupWriter {
 
     /// All backups in the directory, oldest first.
     private func listed() throws(BackupError) -> [BackupName] {
-        try withStorageErrors { () throws(StorageError) in
-            do throws(DiskError) {
-                return try disk.list(directory).compactMap { BackupName($0) }.sorted()
-            } catch {
-                throw .disk(error)
-            }
+        try withDiskErrors { () throws(DiskError) in
+            try disk.list(directory).compactMap { BackupName($0) }.sorted()
         }
     }
 
@@ -233,22 +225,18 @@ struct BackupWriter {
     /// Another member's file may be in use, so it is removed only if it is older than all complete backups.
     func prepare() throws(BackupError) {
         let current = try currentName()
-        try withStorageErrors { () throws(StorageError) in
-            do throws(DiskError) {
-                try disk.createDirectory(directory)
-                let names = try disk.list(directory)
-                let oldest = names.compactMap { BackupName($0) }
-                    .filter { $0.isOfSameCluster(as: current) }.min()
-                for name in names where name.hasSuffix(OutputFile.unfinishedSuffix) {
-                    // A temporary file's name is the backup's name followed by a member ID and a suffix.
-                    guard let backup = BackupName("\(name.prefix { $0 != "." }).db"),
-                        backup.isOfSameCluster(as: current),
-                        name.hasSuffix(unfinishedSuffix) || oldest.map({ backup < $0 }) ?? false
-                    else { continue }
-                    try disk.remove("\(directory)/\(name)")
-                }
-            } catch {
-                throw .disk(error)
+        try withDiskErrors { () throws(DiskError) in
+            try disk.createDirectory(directory)
+            let names = try disk.list(directory)
+            let oldest = names.compactMap { BackupName($0) }
+                .filter { $0.isOfSameCluster(as: current) }.min()
+            for name in names where name.hasSuffix(OutputFile.unfinishedSuffix) {
+                // A temporary file's name is the backup's name followed by a member ID and a suffix.
+                guard let backup = BackupName("\(name.prefix { $0 != "." }).db"),
+                    backup.isOfSameCluster(as: current),
+                    name.hasSuffix(unfinishedSuffix) || oldest.map({ backup < $0 }) ?? false
+                else { continue }
+                try disk.remove("\(directory)/\(name)")
             }
         }
     }
@@ -307,10 +295,10 @@ struct BackupWriter {
         return oldest.filter { $0 != furthest }
     }
 
-    private func withStorageErrors<Result>(
-        _ body: () throws(StorageError) -> Result
+    private func withDiskErrors<Result>(
+        _ body: () throws(DiskError) -> Result
     ) throws(BackupError) -> Result {
-        do throws(StorageError) { return try body() } catch { throw .storage(error) }
+        try wrappingErrors(in: { BackupError.storage(.disk($0)) }, body)
     }
 
     private func withOutputErrors<Result>(

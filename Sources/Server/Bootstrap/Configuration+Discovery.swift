@@ -28,11 +28,8 @@ extension Configuration {
         guard !discovery.registry.isOn else {
             return try discoverInitialMembers(in: directory, logger)
         }
-        let cluster: DiscoveredCluster
-        do throws(DiscoveryError) {
-            cluster = try ClusterDiscovery(configuration: self, names: names).find()
-        } catch {
-            throw .discovery(error)
+        let cluster = try wrappingErrors(in: NodeError.discovery) { () throws(DiscoveryError) in
+            try ClusterDiscovery(configuration: self, names: names).find()
         }
         initialCluster = cluster.members
         initialAdvertisePeerURLs = cluster.advertisedURLs
@@ -40,7 +37,7 @@ extension Configuration {
             let urls = member.peerURLs.map(\.description).joined(separator: ",")
             logger.info("got bootstrap from DNS", metadata: ["node": "\(member.name)=\(urls)"])
         }
-        try checkDiscoveredCluster()
+        try wrappingErrors(in: NodeError.configuration, checkSizes)
     }
 
     /// Replaces `--initial-cluster` with the members that registered first at the discovery service.
@@ -75,7 +72,7 @@ extension Configuration {
         }
         guard !isInitialMember || isLost && settings.fallback == .join else {
             initialCluster = initialMembers
-            return try checkDiscoveredCluster()
+            return try wrappingErrors(in: NodeError.configuration, checkSizes)
         }
         guard settings.fallback == .join else { throw .registry(.full) }
         martletMembers = MemberSeeds(at: initialMembers.flatMap(\.peerURLs))
@@ -83,21 +80,11 @@ extension Configuration {
 
     private func isOwn(_ urls: [EndpointURL]) -> Bool { Set(urls) == Set(initialAdvertisePeerURLs) }
 
-    private func checkDiscoveredCluster() throws(NodeError) {
-        do throws(ConfigurationError) {
-            try checkSizes()
-        } catch {
-            throw .configuration(error)
-        }
-    }
-
     /// The stored identity if this start keeps it; nil if this start has to obtain one.
     func retainedIdentity(in directory: DataDirectory) throws(NodeError) -> StoredIdentity? {
-        do throws(StorageError) {
+        try ServerNode.storing(in: directory) { () throws(StorageError) in
             guard let stored = try directory.identity() else { return nil }
             return try shouldDiscardIdentity(stored, directory) ? nil : stored
-        } catch {
-            throw .storage(error, directory: directory.path)
         }
     }
 }

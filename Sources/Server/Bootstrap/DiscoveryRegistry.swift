@@ -65,14 +65,16 @@ struct RegistrySession {
                 guard let text = try registry.size() else {
                     throw .permanent(.unknownToken(registry.location))
                 }
-                let size = try asPermanent { () throws(RegistryError) in
+                let size = try wrappingErrors(in: RegistryRequestError.permanent) {
+                    () throws(RegistryError) in
                     try InitialMemberList.size(text)
                 }
                 let known = try registry.registrations()
                 if let found = known.first(where: { $0.id == own.id }), found.text != own.text {
                     throw .permanent(.conflictingRegistration(found))
                 }
-                let list = try asPermanent { () throws(RegistryError) in
+                let list = try wrappingErrors(in: RegistryRequestError.permanent) {
+                    () throws(RegistryError) in
                     try InitialMemberList(known, size: size)
                 }
                 switch list {
@@ -101,16 +103,6 @@ struct RegistrySession {
             }
             if let last { registry.awaitRegistration(after: last) }
             _ = StopSignal().pause(until: attemptStart + Self.pauseNanoseconds)
-        }
-    }
-
-    private func asPermanent<Result>(
-        _ body: () throws(RegistryError) -> Result
-    ) throws(RegistryRequestError) -> Result {
-        do throws(RegistryError) {
-            return try body()
-        } catch {
-            throw .permanent(error)
         }
     }
 }

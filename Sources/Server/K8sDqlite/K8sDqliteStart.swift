@@ -130,9 +130,7 @@ struct K8sDqliteStart {
         ) { () throws(CommandError) in
             try files.makeImage(of: node)
         } bootstrapped: { () throws(CommandError) in
-            try onDisk { () throws(DiskError) in
-                try directory.disk.replace(markerPath, with: Self.end(of: node))
-            }
+            try refusingOnError { try directory.disk.replace(markerPath, with: Self.end(of: node)) }
         }
         dropImages()
         logger.info(
@@ -154,7 +152,7 @@ struct K8sDqliteStart {
     private func checkNotMigrated(
         _ node: K8sDqliteNode, isResuming: Bool
     ) throws(CommandError) {
-        let markerText = try onDisk { () throws(DiskError) in
+        let markerText = try refusingOnError {
             guard try directory.disk.exists(markerPath) else { return "" }
             return try directory.disk.text(of: markerPath, bytesMax: 64)
         }
@@ -168,16 +166,6 @@ struct K8sDqliteStart {
             and \(directory.path) on every node
             """
         )
-    }
-
-    private func onDisk<Value>(
-        _ body: () throws(DiskError) -> Value
-    ) throws(CommandError) -> Value {
-        do throws(DiskError) {
-            return try body()
-        } catch {
-            throw .refused("\(error)")
-        }
     }
 
     /// - Parameter url: the node's peer URL; nil for this node, whose address may have changed.
@@ -219,12 +207,8 @@ struct K8sDqliteStart {
     /// Derives the cluster ID from the certificate, which all nodes of a cluster share and no other cluster has.
     private func clusterID() throws(CommandError) -> UInt64 {
         guard settings.isSecure else { return ClusterIdentity.clusterID(memberIDs: []) }
-        do throws(ConfigurationError) {
-            let digest = SHA256.of(try ConfigurationFile.readBytes(settings.certificateFile))
-            let number = digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
-            return ClusterIdentity.clusterID(memberIDs: [], content: [number])
-        } catch {
-            throw .refused("\(error)")
-        }
+        let pem = try refusingOnError { try ConfigurationFile.readBytes(settings.certificateFile) }
+        let number = SHA256.of(pem).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        return ClusterIdentity.clusterID(memberIDs: [], content: [number])
     }
 }

@@ -33,11 +33,7 @@ struct EtcdMigration {
 
     /// Migrates etcd's data; blocks until a majority takes part and the directory holds a Martlet member's state.
     func migrate() throws(NodeError) {
-        do throws(CommandError) {
-            try performMigration()
-        } catch {
-            throw .offline(error)
-        }
+        try wrappingErrors(in: NodeError.offline, performMigration)
     }
 
     /// Prevents etcd from starting in this directory, and removes the images left over from the migration.
@@ -63,11 +59,9 @@ struct EtcdMigration {
     /// With `--enable-v2`, adds the API v2 keys that a migration by an earlier release left out.
     func backfillV2Keys() throws(NodeError) {
         guard configuration.enableV2 else { return }
-        do throws(CommandError) {
+        try wrappingErrors(in: NodeError.offline) { () throws(CommandError) in
             let backfill = EtcdV2Backfill(directory, logFolder: configuration.walDirectory)
             if let message = try backfill.add() { logger.warning("\(message)") }
-        } catch {
-            throw .offline(error)
         }
     }
 

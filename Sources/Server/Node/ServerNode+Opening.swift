@@ -93,11 +93,7 @@ extension ServerNode {
     }
 
     static func gate(_ configuration: Configuration) throws(NodeError) -> JoinGate {
-        do throws(ConfigurationError) {
-            return try configuration.joinGate()
-        } catch {
-            throw .configuration(error)
-        }
+        try wrappingErrors(in: NodeError.configuration, configuration.joinGate)
     }
 
     /// The persisted state of the migration vote; nil if this cluster was not migrated.
@@ -123,20 +119,14 @@ extension ServerNode {
     static func storing<Result>(
         in directory: DataDirectory, _ body: () throws(StorageError) -> Result
     ) throws(NodeError) -> Result {
-        do throws(StorageError) {
-            return try body()
-        } catch {
-            throw .storage(error, directory: directory.path)
-        }
+        try wrappingErrors(in: { NodeError.storage($0, directory: directory.path) }, body)
     }
 
     static func auth(
         _ configuration: Configuration, _ logger: Logger
     ) throws(NodeError) -> AuthSettings {
-        do throws(ConfigurationError) {
-            return try AuthSettings(configuration, logger)
-        } catch {
-            throw .configuration(error)
+        try wrappingErrors(in: NodeError.configuration) { () throws(ConfigurationError) in
+            try AuthSettings(configuration, logger)
         }
     }
 }

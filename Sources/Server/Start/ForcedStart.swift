@@ -42,7 +42,7 @@ final class ForcedStart: Sendable {
         self.logger = logger
         pollsMin = Self.pollsMin(
             electionTimeoutMilliseconds: configuration.electionTimeoutMilliseconds)
-        let isWanted = try Self.withNodeErrors { () throws(CommandError) in
+        let isWanted = try wrappingErrors(in: NodeError.offline) { () throws(CommandError) in
             guard configuration.forceNewCluster else {
                 try ForcedCluster.clearMark(in: directory)
                 return false
@@ -154,7 +154,8 @@ final class ForcedStart: Sendable {
     /// Makes the directory's member the sole member of a new cluster; no node may be running on the directory.
     static func force(in directory: DataDirectory, _ logger: Logger) throws(NodeError) {
         logger.warning("--force-new-cluster: the other members are lost, and are dropped")
-        let (members, cluster) = try withNodeErrors { () throws(CommandError) in
+        let (members, cluster) = try wrappingErrors(in: NodeError.offline) {
+            () throws(CommandError) in
             try ForcedCluster.dropOtherMembers(in: directory)
         }
         logNewCluster(cluster, dropped: members, logger)
@@ -171,15 +172,5 @@ final class ForcedStart: Sendable {
             metadata: [
                 "dropped": "\(members.joined(separator: ", "))", "cluster": "\(cluster.idText)",
             ])
-    }
-
-    private static func withNodeErrors<Result>(
-        _ body: () throws(CommandError) -> Result
-    ) throws(NodeError) -> Result {
-        do throws(CommandError) {
-            return try body()
-        } catch {
-            throw .offline(error)
-        }
     }
 }

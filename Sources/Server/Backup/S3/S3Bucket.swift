@@ -81,7 +81,7 @@ struct S3Bucket {
     func has(
         _ file: any DiskFile, as name: String, stopping: StopSignal
     ) throws(S3Error) -> Bool {
-        let size = try withFileErrors { () throws(DiskError) in try file.size() }
+        let size = try wrappingErrors(in: S3Error.file, file.size)
         do throws(S3Error) {
             let response = try sendRequestOnce("GET", name, firstByteOnly: true, stopping: stopping)
             return response.header("content-range")?.hasSuffix("/\(size)") == true
@@ -94,7 +94,7 @@ struct S3Bucket {
 
     /// Uploads a file atomically, in parts if it is large.
     func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Error) {
-        let size = Int(try withFileErrors { () throws(DiskError) in try file.size() })
+        let size = Int(try wrappingErrors(in: S3Error.file, file.size))
         guard size > partBytes else {
             return try put(try read(file, 0..<size), as: name, stopping: stopping)
         }
@@ -148,20 +148,10 @@ struct S3Bucket {
     }
 
     private func read(_ file: any DiskFile, _ range: Range<Int>) throws(S3Error) -> [UInt8] {
-        try withFileErrors { () throws(DiskError) in
+        try wrappingErrors(in: S3Error.file) { () throws(DiskError) in
             var bytes = [UInt8](repeating: 0, count: range.count)
             try file.read(into: &bytes, at: UInt64(range.lowerBound))
             return bytes
-        }
-    }
-
-    private func withFileErrors<Result>(
-        _ body: () throws(DiskError) -> Result
-    ) throws(S3Error) -> Result {
-        do throws(DiskError) {
-            return try body()
-        } catch {
-            throw .file(error)
         }
     }
 
