@@ -136,9 +136,7 @@ final class BackupScheduler: @unchecked Sendable {
     }
 
     private var wasAborted: Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return isAborted
+        monitor.withLock { isAborted }
     }
 
     private var interval: UInt64 { UInt64(settings.interval.nanosecondsClamped) }
@@ -194,9 +192,7 @@ final class BackupScheduler: @unchecked Sendable {
     /// Makes a backup; returns whether it succeeded.
     private func makeBackup() -> Bool {
         let began = MonotonicClock.nanoseconds
-        monitor.lock()
-        isAborted = false
-        monitor.unlock()
+        monitor.withLock { isAborted = false }
         do throws(BackupError) {
             try writer.prepare()
             // Remove surplus backups first, in case `keep` was lowered: the new backup may need their space.

@@ -26,9 +26,7 @@ package final class Parallel<Output: Sendable>: Sendable {
         _ = SystemThread { [self] in
             let output = work()
             slots.withLock { $0[index] = output }
-            monitor.lock()
-            finished.signal()
-            monitor.unlock()
+            monitor.withLock { finished.signal() }
         }
     }
 

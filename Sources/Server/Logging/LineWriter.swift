@@ -84,17 +84,13 @@ final class LineWriter: @unchecked Sendable {
     ///
     /// - Parameter failed: called on the writer thread if reopening fails; the old file then stays open.
     func reopen(failed: @escaping @Sendable (String) -> Void) {
-        monitor.lock()
-        reopenFailureHandler = failed
-        monitor.unlock()
+        monitor.withLock { reopenFailureHandler = failed }
         arrived.signal()
     }
 
     /// Asks the thread to exit once the buffer is empty.
     func finish() {
-        monitor.lock()
-        isStopping = true
-        monitor.unlock()
+        monitor.withLock { isStopping = true }
         arrived.signal()
     }
 

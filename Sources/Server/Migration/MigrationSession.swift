@@ -57,9 +57,7 @@ final class MigrationSession: @unchecked Sendable {
     }
 
     private var others: [MemberRow] {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return members.filter { $0.member != identity.member }
+        monitor.withLock { members.filter { $0.member != identity.member } }
     }
 
     /// Takes part in the vote until the cluster is bootstrapped; returns this member's final vote state.
@@ -95,9 +93,7 @@ final class MigrationSession: @unchecked Sendable {
             _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
         }
         awaitNotifications()
-        monitor.lock()
-        defer { monitor.unlock() }
-        return vote.state
+        return monitor.withLock { vote.state }
     }
 
     private func currentAction() throws(CommandError) -> (MigrationVote.Action?, isOver: Bool) {
@@ -184,20 +180,15 @@ final class MigrationSession: @unchecked Sendable {
     }
 
     private func markNotified(_ member: MemberID) {
-        monitor.lock()
-        notified.insert(member)
-        monitor.unlock()
+        monitor.withLock { _ = notified.insert(member) }
     }
 
     /// Waits briefly until all peers are notified of the bootstrap, since their polls fail while this member starts.
     private func awaitNotifications() {
         let deadline = MonotonicClock.nanoseconds + Self.notifyTimeoutNanoseconds
         while MonotonicClock.nanoseconds < deadline {
-            let others = others
-            monitor.lock()
-            let isDone = others.allSatisfy { notified.contains($0.member) }
-            monitor.unlock()
-            guard !isDone else { return }
+            let done = monitor.withLock { notified }
+            if others.allSatisfy({ done.contains($0.member) }) { return }
             _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
         }
     }
@@ -224,9 +215,7 @@ final class MigrationSession: @unchecked Sendable {
         case .bootstrapRequest, .participantRequest:
             // Only a migration from etcd needs these, because new k8s-dqlite nodes never bootstrap a cluster together.
             guard case .etcd = origin else { return nil }
-            monitor.lock()
-            let waiting = MigratingMember(identity: identity, members: members)
-            monitor.unlock()
+            let waiting = monitor.withLock { MigratingMember(identity: identity, members: members) }
             return kind == .participantRequest
                 ? waiting.participantResponse.encoded() : waiting.response.encoded()
         default: return nil

@@ -33,9 +33,7 @@ final class DiskReadThread: @unchecked Sendable {
 
     /// Stops the thread; no read may be in progress.
     func stop() {
-        monitor.lock()
-        state = .stopped
-        monitor.unlock()
+        monitor.withLock { state = .stopped }
         requested.signal()
     }
 

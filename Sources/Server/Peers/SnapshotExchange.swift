@@ -133,20 +133,14 @@ final class SnapshotExchange: @unchecked Sendable {
     func closed(_ connection: PeerConnection) {
         if connection.isDialed { return receiving?.closed(connection) ?? () }
         sender(of: connection)?.stop()
-        monitor.lock()
-        defer { monitor.unlock() }
-        senders.removeAll { $0.connection === connection }
+        monitor.withLock { senders.removeAll { $0.connection === connection } }
     }
 
     private var receiving: SnapshotReceiver? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return plan.isFetching ? receiver : nil
+        monitor.withLock { plan.isFetching ? receiver : nil }
     }
 
     private func sender(of connection: PeerConnection) -> SnapshotSender? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return senders.first { $0.connection === connection }
+        monitor.withLock { senders.first { $0.connection === connection } }
     }
 }

@@ -214,9 +214,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     private var isTransferClosed: Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        return isClosed
+        monitor.withLock { isClosed }
     }
 
     private func connect(_ urls: [PeerURL], _ network: PeerNetwork) -> PeerConnection? {
@@ -233,9 +231,7 @@ final class SnapshotReceiver: @unchecked Sendable {
                     "failed to request a snapshot", metadata: ["reason": "\(error)"])
                 continue
             }
-            monitor.lock()
-            connection = found
-            monitor.unlock()
+            monitor.withLock { connection = found }
             return isTransferClosed ? nil : found
         }
         return nil

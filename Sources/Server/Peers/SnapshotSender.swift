@@ -164,9 +164,7 @@ final class SnapshotSender: @unchecked Sendable {
     /// Sends a frame as soon as the send queue has space; returns false if the transfer was aborted.
     private func send(_ kind: PeerFrame, _ bytes: [UInt8], of source: SnapshotSource?) -> Bool {
         while true {
-            monitor.lock()
-            isDrained = false
-            monitor.unlock()
+            monitor.withLock { isDrained = false }
             if connection.send(kind: kind.rawValue, bytes) {
                 counts.sentBytes.increment(by: UInt64(bytes.count))
                 return true

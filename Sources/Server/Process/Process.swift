@@ -276,19 +276,13 @@ private final class StopSignals: @unchecked Sendable {
             return nil
         }
         guard signal == SIGUSR1 else { return .signal }
-        monitor.lock()
-        defer { monitor.unlock() }
         // A node may report its exit twice; ignore the signal for a reason that was already consumed.
-        guard let end = exitReason else { return nil }
-        exitReason = nil
-        return .node(end)
+        return monitor.withLock { exitReason.take() }.map(Reason.node)
     }
 
     /// Discards a duplicate exit reason from a node that has already stopped.
     func clearExitReason() {
-        monitor.lock()
-        exitReason = nil
-        monitor.unlock()
+        monitor.withLock { exitReason = nil }
     }
 
     /// Makes `wait` return `reason`; called from another thread.
