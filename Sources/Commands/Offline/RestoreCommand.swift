@@ -188,13 +188,13 @@ struct StorePlan {
             try bump.write(on: connection)
             revision = try KeyReader(connection: connection).currentRevision()
         }
-        var generator = SystemRandomNumberGenerator()
-        try builder.finish(seededCluster.stored, seed: generator.next())
+        try builder.finish(seededCluster.stored, seed: .random(in: 0 ... .max))
         let identity = seededCluster.identity
         output.printLine(
             "made \(directory): member \(identity.member.idText) of cluster "
-                + "\(identity.clusterID.idText) with \(cluster.members.count) member"
-                + "\(cluster.members.count == 1 ? "" : "s"), revision \(revision)")
+                + "\(identity.clusterID.idText) with \(Units.count(cluster.members.count, "member")), "
+                + "revision \(revision)"
+        )
         if bump.amount > 0 {
             output.printLine(RevisionBump.effect)
         } else if !hasAllRevisions {

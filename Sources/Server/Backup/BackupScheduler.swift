@@ -105,8 +105,7 @@ final class BackupScheduler: @unchecked Sendable {
     func stop(within nanoseconds: UInt64 = BackupScheduler.stopTimeoutNanoseconds) {
         stopping.trigger()
         defer { uploader?.stop() }
-        guard let thread else { return }
-        self.thread = nil
+        guard let thread = thread.take() else { return }
         guard ended.pause(until: MonotonicClock.nanoseconds + nanoseconds) else {
             return thread.join()
         }
@@ -157,8 +156,7 @@ final class BackupScheduler: @unchecked Sendable {
         if isWriter, !wasWriter { due = nextDue() }
         wasWriter = isWriter
         guard isWriter else { return }
-        if let name = pendingUpload { uploader?.note(name) }
-        pendingUpload = nil
+        if let name = pendingUpload.take() { uploader?.note(name) }
         guard MonotonicClock.nanoseconds >= due else { return }
         // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
         if mayBeStale(), let name = writer.coveringBackup {

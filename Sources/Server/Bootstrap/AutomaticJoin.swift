@@ -39,8 +39,7 @@ final class AutomaticJoin: Sendable {
         _ gate: JoinGate, logger: Logger
     ) throws(NodeError) {
         guard !configuration.martletMembers.isEmpty else { return nil }
-        var generator = SystemRandomNumberGenerator()
-        let number = UInt64.random(in: 1...UInt64.max, using: &generator)
+        let number = UInt64.random(in: 1...UInt64.max)
         let search = try ServerNode.storing(in: directory) { () throws(StorageError) in
             try ClusterSearch(
                 name: configuration.name,

@@ -27,7 +27,7 @@ struct Bootstrapper {
     ///
     /// Members refuse the request just after their own start, and while the old identity is still connected.
     private static let replacementRoundsMax = 100
-    private static let pauseMilliseconds: UInt64 = 500
+    private static let pauseMicroseconds: UInt32 = 500_000
 
     /// Returns the directory's identity; for an empty directory, obtains and persists one.
     func claim() throws(NodeError) -> StoredIdentity {
@@ -106,7 +106,7 @@ struct Bootstrapper {
                 return StoredIdentity(identity, initialMembers: members)
             case .join(let identity, let members): return StoredIdentity(identity, peers: members)
             // Wait indefinitely for a leader, because a joining voter needs the current membership.
-            case .retry: pause()
+            case .retry: usleep(Self.pauseMicroseconds)
             case .rejoin(let old, let clusterID, let members):
                 if let (id, rows) = try replace(old) {
                     return StoredIdentity(
@@ -117,7 +117,7 @@ struct Bootstrapper {
                 // member.
                 round += 1
                 guard round < Self.roundsMax else { throw .notReplaced(old.id, .memberNotFound) }
-                pause()
+                usleep(Self.pauseMicroseconds)
             }
         }
     }
@@ -130,7 +130,7 @@ struct Bootstrapper {
         let (urls, request) = BootstrapPlan.peersToQuery(configuration)
         let isJoining = configuration.initialClusterState == .existing
         for round in 0..<(isJoining ? Self.roundsMax : 1) {
-            if round > 0 { pause() }
+            if round > 0 { usleep(Self.pauseMicroseconds) }
             var other: BootstrapResponse?
             for url in urls {
                 guard let bytes = sendRequest(url, .bootstrapRequest, request.encoded()),
@@ -151,7 +151,7 @@ struct Bootstrapper {
         let (urls, _) = BootstrapPlan.peersToQuery(configuration)
         var refusal = EtcdError.timeout
         for round in 0..<Self.replacementRoundsMax {
-            if round > 0 { pause() }
+            if round > 0 { usleep(Self.pauseMicroseconds) }
             for url in urls {
                 guard let bytes = sendRequest(url, .replaceRequest, request),
                     let forwarded = ForwardedResponseFields(valid: bytes)?.response
@@ -168,11 +168,6 @@ struct Bootstrapper {
             }
         }
         throw .notReplaced(old.id, refusal)
-    }
-
-    private func pause() {
-        var time = timespec(tv_sec: 0, tv_nsec: Int(Self.pauseMilliseconds) * 1_000_000)
-        nanosleep(&time, nil)
     }
 }
 

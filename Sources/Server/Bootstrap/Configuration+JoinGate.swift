@@ -16,8 +16,7 @@ extension Configuration {
 
     /// The gate that authenticates incoming join requests and signs this member's own.
     package func joinGate() throws(ConfigurationError) -> JoinGate {
-        var generator = SystemRandomNumberGenerator()
-        let challengeKey = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
+        let challengeKey = (0..<32).map { _ in UInt8.random(in: .min ... .max) }
         return JoinGate(try joinKey(), challengeKey: challengeKey)
     }
 

@@ -45,8 +45,7 @@ final class JWTKeySource: Sendable {
             guard now >= state.checkedNanoseconds + Self.checkNanoseconds else { return state.keys }
             state.checkedNanoseconds = now
             let stamps = Self.stamps(setting, at: fileClock())
-            let former = state.unsettled
-            state.unsettled = nil
+            let former = state.unsettled.take()
             guard stamps != state.stamps else { return state.keys }
             // Reload at once if the change is old enough, so that the first check after an idle period does not accept
             // tokens of the old keys. Otherwise wait until two consecutive checks see the same stamps.
@@ -54,7 +53,7 @@ final class JWTKeySource: Sendable {
                 state.unsettled = stamps
                 return state.keys
             }
-            let result = read()
+            let result = Result { () throws(ConfigurationError) in try setting.keys() }
             // If the files changed during the read, retry at a later check.
             guard Self.stamps(setting, at: fileClock()) == stamps else { return state.keys }
             state.stamps = stamps
@@ -71,14 +70,6 @@ final class JWTKeySource: Sendable {
                     metadata: ["error": "\(error)"])
             }
             return state.keys
-        }
-    }
-
-    private func read() -> Result<JWTKeys, ConfigurationError> {
-        do throws(ConfigurationError) {
-            return .success(try setting.keys())
-        } catch {
-            return .failure(error)
         }
     }
 

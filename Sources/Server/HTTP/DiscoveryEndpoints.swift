@@ -118,11 +118,8 @@ final class DiscoveryEndpoints {
             guard (directory?["nodes"]?.elements ?? []).count < Self.tokensMax else {
                 return exchange.respond(503, text: Self.tooManyTokensMessage)
             }
-            var generator = SystemRandomNumberGenerator()
             let token = V2Token(
-                bytes: (0..<V2Token.byteCount).map { _ in
-                    UInt8.random(in: .min ... .max, using: &generator)
-                })
+                bytes: (0..<V2Token.byteCount).map { _ in UInt8.random(in: .min ... .max) })
             var createDirectory = Self.createCommand(token.path)
             createDirectory.isDirectory = true
             createDirectory.entriesMax = UInt64(Self.tokensMax)

@@ -253,8 +253,7 @@ final class V2Exchange {
     }
 
     private func removeWatch() {
-        guard let watch else { return }
-        self.watch = nil
+        guard let watch = watch.take() else { return }
         statistics.watches.add(-1)
         router.v2.remove(watch)
     }
@@ -276,8 +275,7 @@ final class V2Exchange {
         removeWatch()
         // Record this first, because finishing the call responds with another status.
         recordCompletion(Self.clientClosedStatus)
-        guard let call else { return }
-        self.call = nil
+        guard let call = call.take() else { return }
         router.cancel(call.work)
         call.finish(EtcdError.canceled.status)
     }

@@ -62,8 +62,7 @@ final class ClusterFiles: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         while rows == nil, !isStopping { changed.wait(monitor) }
-        defer { rows = nil }
-        return rows
+        return rows.take()
     }
 
     /// Submits a member update if this node's address has changed in a single-node cluster.

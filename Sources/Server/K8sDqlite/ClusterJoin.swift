@@ -14,7 +14,7 @@ struct ClusterJoin {
     let configuration: Configuration
     let logger: Logger
 
-    private static let pauseMilliseconds = 500
+    private static let pauseMicroseconds: UInt32 = 500_000
     private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     /// Blocks until this node is added, and returns the configuration for joining.
@@ -49,8 +49,7 @@ struct ClusterJoin {
                     "the cluster has not accepted this node yet",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])
             }
-            var time = timespec(tv_sec: 0, tv_nsec: Self.pauseMilliseconds * 1_000_000)
-            nanosleep(&time, nil)
+            usleep(Self.pauseMicroseconds)
         }
     }
 

@@ -127,8 +127,7 @@ final class LineWriter: @unchecked Sendable {
             waitingBytes = 0
             unreportedDrops += recentDrops
             recentDrops = 0
-            let reopenFailed = reopenFailureHandler
-            reopenFailureHandler = nil
+            let reopenFailed = reopenFailureHandler.take()
             monitor.unlock()
             if let reopenFailed { reopenFile(reopenFailed) }
             isFailing = !output(lines, unreportedDrops: &unreportedDrops, wasFailing: isFailing)

@@ -48,11 +48,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
 
     var wallClockSeconds: Int64 { Int64(time(nil)) }
 
-    var wallClockNanoseconds: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-    }
+    var wallClockNanoseconds: Int64 { WallClock.nanosecondsSince1970 }
 
     func compute(
         _ work: @escaping @Sendable () -> [UInt8]?, then done: @escaping ([UInt8]?) -> Void

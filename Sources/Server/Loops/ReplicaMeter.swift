@@ -53,8 +53,7 @@ final class ReplicaMeter {
     /// Records that a compaction has removed its last row.
     private func compacted() {
         metrics.mvcc.compactionLastSeconds.set(WallClock.secondsSince1970)
-        guard let startedAt = compactionStartedAt else { return }
-        compactionStartedAt = nil
+        guard let startedAt = compactionStartedAt.take() else { return }
         metrics.mvcc.compactionMilliseconds.observe(
             nanoseconds: MonotonicClock.nanoseconds - startedAt)
     }

@@ -64,10 +64,9 @@ struct MigrationAgreement {
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
         makeImage: () throws(CommandError) -> MigrationImage
     ) throws(CommandError) -> MigrationState {
-        var generator = SystemRandomNumberGenerator()
         let vote = MigrationVote(
             identity: identity, voters: members.filter { $0.role == .voter }.map(\.member),
-            state: state, seed: generator.next(), now: MonotonicClock.now)
+            state: state, seed: .random(in: 0 ... .max), now: MonotonicClock.now)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer {
             group.shutdownGracefully { [logger] error in
@@ -101,9 +100,9 @@ struct MigrationAgreement {
     private func apply(
         _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: Term
     ) throws(CommandError) {
-        var generator = SystemRandomNumberGenerator()
         if let image = state.image, image.digest == state.finalDigest {
-            try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
+            try files.install(
+                image, identity: identity, termMin: termMin, seed: .random(in: 0 ... .max))
         } else {
             // The cluster was bootstrapped without this member, but has every entry that this member acknowledged.
             // `termMin` is not persisted, because a log with a term would let this member vote and campaign without

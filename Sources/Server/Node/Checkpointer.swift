@@ -28,8 +28,7 @@ final class Checkpointer: @unchecked Sendable {
     func stop(restarts: Bool = false) {
         work.end(restarts: restarts)
         resume()
-        thread?.join()
-        thread = nil
+        thread.take()?.join()
     }
 
     /// Wakes the thread before its next deadline.

@@ -267,8 +267,7 @@ final class ServerNode {
         while !status.hasFailed, [nil, identity.member].contains(status.leader),
             MonotonicClock.now < deadline
         {
-            var pause = timespec(tv_sec: 0, tv_nsec: 1_000_000)
-            nanosleep(&pause, nil)
+            usleep(1000)
         }
     }
 
@@ -368,11 +367,6 @@ final class ServerNode {
             servesV2: configuration.enableV2)
     }
 
-    private static func randomNumber() -> UInt64 {
-        var generator = SystemRandomNumberGenerator()
-        return generator.next()
-    }
-
     private static func settings(
         _ configuration: Configuration, _ stored: StoredIdentity,
         _ group: MultiThreadedEventLoopGroup, _ clocks: PeerClocks
@@ -404,7 +398,7 @@ final class ServerNode {
             max(1, configuration.compactionSleepInterval.milliseconds))
         settings.loopCount = Array(group.makeIterator()).count
         settings.readClocks = { clocks.read() }
-        (settings.seed, settings.incarnation) = (randomNumber(), randomNumber())
+        (settings.seed, settings.incarnation) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
         return settings
     }
 

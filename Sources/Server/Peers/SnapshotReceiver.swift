@@ -30,13 +30,13 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let logger: Logger
     private let notify: @Sendable (ReplicaNotification) -> Void
     private let ended: @Sendable (_ isComplete: Bool, StorageError?) -> Void
+    private let stopping = StopSignal()
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     private var waiting = Deque<(kind: PeerFrame, bytes: [UInt8])>()
     private var waitingBytes = 0
     private var isPaused = false
     private var isClosed = false
-    private var isStopped = false
     private var connection: PeerConnection?
     private var thread: SystemThread?
 
@@ -103,7 +103,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// Deletes the staged pages of an interrupted transfer once they are obsolete, unless this receiver is stopped
     /// first.
     private func discardLeftovers() {
-        while waitForNextPoll() {
+        while stopping.pause(until: MonotonicClock.nanoseconds + Self.leftoverPollNanoseconds) {
             do throws(StorageError) {
                 let isGone = try SnapshotStaging.discard(
                     supersededBy: pages.checkpointState.index, disk: disk, directory: directory)
@@ -113,17 +113,6 @@ final class SnapshotReceiver: @unchecked Sendable {
                 return
             }
         }
-    }
-
-    /// Sleeps for one poll interval; returns false if the receiver was stopped.
-    private func waitForNextPoll() -> Bool {
-        let deadline = MonotonicClock.nanoseconds + Self.leftoverPollNanoseconds
-        monitor.lock()
-        defer { monitor.unlock() }
-        while !isStopped, MonotonicClock.nanoseconds < deadline {
-            changed.wait(monitor, untilNanoseconds: deadline)
-        }
-        return !isStopped
     }
 
     private var memberText: String { member.idText }
@@ -277,8 +266,8 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Cancels the transfer, and any wait to discard its staged pages.
     func stop() {
+        stopping.trigger()
         monitor.lock()
-        isStopped = true
         isClosed = true
         changed.signal()
         monitor.unlock()
@@ -287,8 +276,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func close() {
         monitor.lock()
         isClosed = true
-        let open = connection
-        connection = nil
+        let open = connection.take()
         waiting = []
         monitor.unlock()
         open?.close()
