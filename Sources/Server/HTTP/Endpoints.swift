@@ -422,7 +422,7 @@ extension RequestRouter {
         {
             return report("a disk write has stalled")
         }
-        let call = ProbeCall(report)
+        let call = InternalCall { status, _ in report(status.code == .ok ? nil : status.message) }
         do throws(CallFailure) {
             if linearizable {
                 try replicaClient.whenLinearizable(call) { () throws(CallFailure) in
@@ -436,7 +436,7 @@ extension RequestRouter {
         }
     }
 
-    private func probe(_ call: ProbeCall) throws(CallFailure) {
+    private func probe(_ call: InternalCall) throws(CallFailure) {
         // During bootstrap there is no database to read yet, which does not make this member unhealthy.
         guard context.status.totalBytes > 0 else { return call.finish(.ok) }
         _ = try context.reading { (reader, _) throws(StorageError) in
@@ -448,20 +448,21 @@ extension RequestRouter {
     }
 }
 
-/// An internal call that discards its response and reports only success or failure.
-private final class ProbeCall: ServiceCall {
-    private let report: (String?) -> Void
+/// A call that the member makes for itself; reports its status, and its response if that came in one piece.
+final class InternalCall: ServiceCall {
+    private let report: (RPCStatus, [UInt8]?) -> Void
+    private var response: [UInt8]?
     private(set) var isOpen = true
     let bufferedBytes = 0
 
-    init(_ report: @escaping (String?) -> Void) {
+    init(_ report: @escaping (RPCStatus, [UInt8]?) -> Void) {
         self.report = report
     }
 
     func finish(_ status: RPCStatus) {
         guard isOpen else { return }
         isOpen = false
-        report(status.code == .ok ? nil : status.message)
+        report(status, response)
     }
 
     var credentials: Credentials { Credentials() }
@@ -469,7 +470,7 @@ private final class ProbeCall: ServiceCall {
         get { .none }
         set {}
     }
-    func send(_ message: consuming [UInt8]) {}
+    func send(_ message: consuming [UInt8]) { response = message }
     func beginMessage(length: Int) {}
     func sendPart(_ bytes: consuming [UInt8]) {}
     func pauseReceiving() {}

@@ -69,47 +69,15 @@ extension RequestRouter {
         let request = RangeRequest.with {
             ($0.key, $0.rangeEnd, $0.countOnly) = ([0], [0], true)
         }
-        let call = CountingCall(report)
+        let call = InternalCall { status, response in
+            report(
+                status.code == .ok
+                    ? response.flatMap(ReceivedRangeResponse.init(valid:))?.count : nil)
+        }
         do throws(CallFailure) {
             try reads.begin(LongRead(call: call, work: .range(request), isInternal: true))
         } catch {
             call.finish(error.status)
         }
     }
-}
-
-/// An internal call that extracts the key count from a Range response.
-private final class CountingCall: ServiceCall {
-    private let report: (Int64?) -> Void
-    private var count: Int64?
-    private(set) var isOpen = true
-    let bufferedBytes = 0
-
-    init(_ report: @escaping (Int64?) -> Void) {
-        self.report = report
-    }
-
-    func send(_ message: consuming [UInt8]) {
-        do throws(WireError) {
-            count = try ReceivedRangeResponse(decoding: message).count
-        } catch {
-            count = nil
-        }
-    }
-
-    func finish(_ status: RPCStatus) {
-        guard isOpen else { return }
-        isOpen = false
-        report(status.code == .ok ? count : nil)
-    }
-
-    var credentials: Credentials { Credentials() }
-    var work: CallWork {
-        get { .none }
-        set {}
-    }
-    func beginMessage(length: Int) {}
-    func sendPart(_ bytes: consuming [UInt8]) {}
-    func pauseReceiving() {}
-    func resumeReceiving() {}
 }
