@@ -23,11 +23,11 @@ enum EndpointSet: Sendable {
 }
 
 /// Serves HTTP requests on one event loop.
-final class Endpoints {
+final class Endpoints: HTTPHandler {
     private let set: EndpointSet
     private let router: RequestRouter
     /// Nil if the JSON gateway is disabled on this listener.
-    let gateway: Gateway?
+    private let gateway: Gateway?
     /// Nil if API v2 is disabled on this listener.
     private let v2: V2Endpoints?
     /// Nil if the discovery service is disabled on this listener.
@@ -100,7 +100,10 @@ final class Endpoints {
         gateway?.closed(stream)
     }
 
-    func refusal(tooLarge request: HTTPRequest) -> HTTPResponse {
+    func received(_ stream: HTTPStream, _ message: [UInt8]) { gateway?.received(stream, message) }
+    func drained(_ stream: HTTPStream) { gateway?.drained(stream) }
+
+    func rejection(tooLarge request: HTTPRequest) -> HTTPResponse {
         guard let gateway, GatewayRoutes.owns(request.path), isHostAllowed(request) else {
             return Endpoints.text(413, "Request Entity Too Large\n")
         }

@@ -169,9 +169,7 @@ final class LoopSet: Sendable {
                     calls: services.calls, environment: services.environment)
             },
             http: { [self] index, loop in
-                LoopHTTPHandler(
-                    endpoints: endpoints(
-                        .client, loopServices(dependencies, index, loop), dependencies))
+                endpoints(.client, loopServices(dependencies, index, loop), dependencies)
             },
             report: TransportEvent.logging(to: dependencies.logger))
     }
