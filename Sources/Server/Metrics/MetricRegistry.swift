@@ -106,17 +106,22 @@ struct MetricRegistry {
         families.append(family)
     }
 
+    /// Adds a family with one series, which has no labels.
+    mutating func add(
+        _ name: String, _ help: String, _ kind: MetricFamily.Kind, _ source: MetricFamily.Source
+    ) {
+        add(MetricFamily(name: name, help: help, kind: kind, series: [(.none, source)]))
+    }
+
     mutating func counter(_ name: String, _ help: String) -> Counter {
         let counter = Counter()
-        add(
-            MetricFamily(
-                name: name, help: help, kind: .counter, series: [(.none, .counter(counter))]))
+        add(name, help, .counter, .counter(counter))
         return counter
     }
 
     mutating func gauge(_ name: String, _ help: String) -> Gauge {
         let gauge = Gauge()
-        add(MetricFamily(name: name, help: help, kind: .gauge, series: [(.none, .gauge(gauge))]))
+        add(name, help, .gauge, .gauge(gauge))
         return gauge
     }
 
@@ -124,9 +129,7 @@ struct MetricRegistry {
         _ name: String, _ help: String, _ buckets: HistogramBuckets, unit: Histogram.Unit = .seconds
     ) -> Histogram {
         let histogram = Histogram(buckets, unit: unit)
-        add(
-            MetricFamily(
-                name: name, help: help, kind: .histogram, series: [(.none, .histogram(histogram))]))
+        add(name, help, .histogram, .histogram(histogram))
         return histogram
     }
 

@@ -88,44 +88,23 @@ package struct ProcessStatistics: Equatable {
 extension MetricRegistry {
     /// Adds the process_* and os_* families; all values of a scrape come from one sample.
     mutating func process(_ statistics: @escaping @Sendable () -> ProcessStatistics) {
-        typealias Row = (
-            name: String, kind: MetricFamily.Kind, help: String,
-            field: @Sendable (ProcessStatistics) -> Double
-        )
-        let rows: [Row] = [
-            ("process_cpu_seconds_total", .counter, "CPU time used.", { $0.cpuSeconds }),
-            (
-                "process_max_fds", .gauge, "Maximum number of open file descriptors.",
-                { $0.maxFiles }
-            ),
-            ("process_open_fds", .gauge, "Files the process has open.", { $0.openFiles }),
-            ("process_resident_memory_bytes", .gauge, "Memory in use.", { $0.residentBytes }),
-            (
-                "process_start_time_seconds", .gauge, "Start of the process.",
-                { $0.startSecondsSince1970 }
-            ),
-            ("process_virtual_memory_bytes", .gauge, "Address space in use.", { $0.virtualBytes }),
-            (
-                "process_virtual_memory_max_bytes", .gauge, "Maximum address space.",
-                { $0.maxVirtualBytes }
-            ),
-            (
-                "process_network_receive_bytes_total", .counter, "Bytes the host received.",
-                { $0.receivedBytes }
-            ),
-            (
-                "process_network_transmit_bytes_total", .counter, "Bytes the host sent.",
-                { $0.sentBytes }
-            ),
-            ("os_fd_limit", .gauge, "Maximum number of open file descriptors.", { $0.maxFiles }),
-            ("os_fd_used", .gauge, "Files the process has open.", { $0.openFiles }),
-        ]
-        for row in rows {
-            let read: @Sendable () -> Double = { row.field(statistics()) }
-            add(
-                MetricFamily(
-                    name: row.name, help: row.help, kind: row.kind,
-                    series: [(.none, .computed(read))]))
+        typealias Field = @Sendable (ProcessStatistics) -> Double
+        func counter(_ name: String, _ help: String, _ field: @escaping Field) {
+            add(name, help, .counter, .computed { field(statistics()) })
         }
+        func gauge(_ name: String, _ help: String, _ field: @escaping Field) {
+            add(name, help, .gauge, .computed { field(statistics()) })
+        }
+        counter("process_cpu_seconds_total", "CPU time used.", \.cpuSeconds)
+        gauge("process_max_fds", "Maximum number of open file descriptors.", \.maxFiles)
+        gauge("process_open_fds", "Files the process has open.", \.openFiles)
+        gauge("process_resident_memory_bytes", "Memory in use.", \.residentBytes)
+        gauge("process_start_time_seconds", "Start of the process.", \.startSecondsSince1970)
+        gauge("process_virtual_memory_bytes", "Address space in use.", \.virtualBytes)
+        gauge("process_virtual_memory_max_bytes", "Maximum address space.", \.maxVirtualBytes)
+        counter("process_network_receive_bytes_total", "Bytes the host received.", \.receivedBytes)
+        counter("process_network_transmit_bytes_total", "Bytes the host sent.", \.sentBytes)
+        gauge("os_fd_limit", "Maximum number of open file descriptors.", \.maxFiles)
+        gauge("os_fd_used", "Files the process has open.", \.openFiles)
     }
 }
