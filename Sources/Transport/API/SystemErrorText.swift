@@ -1,13 +1,8 @@
 // SystemErrorText.swift: formats socket errors as text.
 // Belongs here: the operating system's message. Never here: error handling (TransportError.swift, PeerDialer.swift).
 
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
 
 enum SystemErrorText {
     /// The `strerror` text for an `IOError`, without the function name that NIO's description adds.

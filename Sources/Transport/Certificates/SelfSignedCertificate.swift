@@ -4,12 +4,7 @@
 // fixtures/peer under the data directory.
 
 import COpenSSL
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 /// A certificate that is signed by its own key.
 public struct SelfSignedCertificate: Sendable {

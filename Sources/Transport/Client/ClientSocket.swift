@@ -4,12 +4,7 @@
 
 import COpenSSL
 public import Calls
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 /// A server's address and the TLS settings for connecting to it.
 public struct ClientTarget: Sendable {

@@ -1,11 +1,7 @@
 // Bytes.swift: compares and decodes borrowed bytes.
 // Belongs here: small helpers for raw buffers. Never here: anything that retains a buffer.
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 @inline(__always)
 func equalBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {

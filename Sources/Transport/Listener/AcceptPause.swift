@@ -3,13 +3,8 @@
 // Source: accept(2). The connection stays in the backlog, so the socket stays readable and NIO would retry at once.
 // NIO's `AcceptBackoffHandler` does not help, because it only delays reads that are not already pending.
 
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
 
 /// The first handler of a listening socket, so the only errors that reach it are those of `accept`.
 final class AcceptPause: ChannelInboundHandler {

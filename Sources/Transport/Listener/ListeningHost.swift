@@ -4,13 +4,8 @@
 // NIO's bind(host:port:) is not used: it resolves with AI_ADDRCONFIG, which rejects even a literal address when no
 // interface other than loopback has an address of that family.
 
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
 
 enum ListeningHost {
     /// A host name that does not resolve.

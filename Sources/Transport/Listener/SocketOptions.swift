@@ -1,13 +1,8 @@
 // SocketOptions.swift: socket options that NIO does not define.
 // Belongs here: their constants. Never here: setting them.
 
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
 
 extension NIOBSDSocket.Option {
     /// Lets several sockets listen on one port; the kernel distributes connections among them.

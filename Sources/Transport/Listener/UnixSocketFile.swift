@@ -2,11 +2,7 @@
 // Belongs here: removing a stale file after a crash, and preserving permissions. Never here: listening
 // (Listener.swift). The file's permissions control who may connect; by default they follow the umask.
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 import Synchronization
 
 struct UnixSocketFile: Sendable {
@@ -72,11 +68,7 @@ struct UnixSocketFile: Sendable {
 
     /// Whether a process may be listening at `path`; false only if a connection is refused.
     private static func isServed(_ path: String) -> Bool {
-        #if canImport(Glibc)
-            let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
-        #else
-            let descriptor = socket(AF_UNIX, SOCK_STREAM, 0)
-        #endif
+        let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return true }
         defer { close(descriptor) }
         var address = sockaddr_un()

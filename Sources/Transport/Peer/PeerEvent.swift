@@ -2,12 +2,7 @@
 // Belongs here: one case per kind of event, with an actionable message. Never here: secrets, frame contents.
 
 public import Calls
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 /// An event on a peer connection that is logged for the operator.
 public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {

@@ -4,14 +4,9 @@
 // unresponsive DNS zone delays only the connections to members in that zone.
 
 import Dispatch
+import Glibc
 import NIOCore
 import Synchronization
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
 
 enum PeerResolverError: Error {
     /// The name has no address.
@@ -162,11 +157,7 @@ package final class PeerResolver: Sendable {
         of host: String
     ) -> Result<[SocketAddress], PeerResolverError> {
         var hints = addrinfo()
-        #if canImport(Glibc)
-            hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        #else
-            hints.ai_socktype = SOCK_STREAM
-        #endif
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
         let status = getaddrinfo(host, nil, &hints, &list)
         guard status == 0 else { return .failure(status == EAI_AGAIN ? .timedOut : .unknown) }

@@ -1,11 +1,7 @@
 // FileStamp.swift: detects that a file was modified or replaced.
 // Belongs here: reading and comparing metadata. Never here: reloading (TLSContextSource, the server's JWTKeySource).
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 /// A file's inode, size and modification time, which stay equal until the file is written or replaced.
 package struct FileStamp: Equatable, Sendable {

@@ -2,12 +2,7 @@
 // Source: openssl/ssl.h and openssl/x509v3.h of OpenSSL 3.0; the comment on each value names its macro.
 
 import COpenSSL
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 enum OpenSSLConstants {
     static let noTicket: UInt64 = 1 << 14  // SSL_OP_NO_TICKET

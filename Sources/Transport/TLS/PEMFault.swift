@@ -3,12 +3,7 @@
 // OpenSSL reports only "unsupported" or "no start line", whether a file is empty, of the wrong kind, or encrypted.
 
 import COpenSSL
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 enum PEMFault {
     /// The expected content of a file; the raw value is its PEM label.

@@ -3,12 +3,7 @@
 // OpenSSL reaches Debian's bundle only through links in /usr/lib/ssl, which a minimal image does not have.
 
 import COpenSSL
-
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
+import Glibc
 
 enum SystemTrust {
     private static let bundle = "/etc/ssl/certs/ca-certificates.crt"
