@@ -60,21 +60,16 @@ final class Endpoints: HTTPHandler {
 
     /// Dispatches a request to the gateway, API v2 or the discovery service; returns false if none of them serves it.
     func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool {
-        if let v2, V2Endpoints.owns(request.path), isHostAllowed(request),
-            request.method != "OPTIONS", !stream.isWebSocket
-        {
+        guard request.method != "OPTIONS", isHostAllowed(request) else { return false }
+        if let v2, V2Endpoints.owns(request.path), !stream.isWebSocket {
             v2.open(request, stream, headers: corsHeaders(request))
             return true
         }
-        if let discovery, DiscoveryEndpoints.owns(request.path), isHostAllowed(request),
-            request.method != "OPTIONS", !stream.isWebSocket
-        {
+        if let discovery, DiscoveryEndpoints.owns(request.path), !stream.isWebSocket {
             discovery.open(request, stream, headers: corsHeaders(request))
             return true
         }
-        guard let gateway, GatewayRoutes.owns(request.path), isHostAllowed(request),
-            request.method != "OPTIONS"
-        else { return false }
+        guard let gateway, GatewayRoutes.owns(request.path) else { return false }
         let origin = request.header("origin")
         gateway.open(
             request, stream, headers: corsHeaders(request),
