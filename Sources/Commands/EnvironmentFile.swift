@@ -96,9 +96,12 @@ enum EnvironmentFile {
     /// The lines that are not comments, with continued lines joined.
     private static func logicalLines(in text: String) -> [Substring] {
         var joined: [Substring] = []
-        for line in lines(in: text) where !line.trimmed.isEmpty && !isComment(line) {
-            let start = joined.last?.last == "\\" ? joined.removeLast().dropLast() : ""
-            joined.append(start + line)
+        for line in lines(in: text) {
+            if joined.last?.last == "\\" {
+                joined.append(joined.removeLast().dropLast() + line)
+            } else if !line.trimmed.isEmpty, !isComment(line) {
+                joined.append(line)
+            }
         }
         return joined
     }

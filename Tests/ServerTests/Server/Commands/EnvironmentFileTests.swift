@@ -104,6 +104,15 @@ import Testing
         }
     }
 
+    @Test func aContinuedValueTakesTheNextLineWhateverItIs() {
+        let text = "ETCD_A=a,\\\n# b,\\\nc\nETCD_B=d\\\n\nETCD_C=e\n"
+        #expect(
+            EnvironmentFile.variables(in: text) == [
+                "ETCD_A": "a,# b,c", "ETCD_B": "d", "ETCD_C": "e",
+            ])
+        #expect(EnvironmentFile.variablesWithComments(in: text) == ["ETCD_A"])
+    }
+
     @Test func aCarriageReturnBeforeALineFeedIsFound() {
         #expect(EnvironmentFile.errors(inValuesOf: ["ETCD_NAME": "a\r\n"]).count == 1)
     }
