@@ -5,7 +5,6 @@ MARTLET=$(realpath "${1:-$ROOT/.build/release/martlet}")
 TESTBED=${MARTLET%/*}/martlet-testbed
 [ -x "$TESTBED" ] || { echo "$TESTBED is missing: run make testbed" >&2; exit 1; }
 PACKAGES=$(realpath -m "${2:-$ROOT/.build/packages}")
-VERSION=$("$MARTLET" --version | sed -n 's/^martlet Version: //p')
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 mkdir -p "$PACKAGES"
@@ -27,15 +26,37 @@ architecture() { # PROGRAM: what it was built for, from its ELF header; Debian a
   esac
 }
 
-libraries() { # PROGRAM...: the files that they load, the loader among them
-  ldd "$@" | awk '$2 == "=>" && $3 ~ /^\// { print $3 } $1 ~ /^\// && $2 ~ /^\(/ { print $1 }' | sort -u
+libraries() { # PROGRAM...: the files that they load, the loader among them, as paths within SYSROOT
+  local program
+  for program in "$@"; do
+    if [ -z "$SYSROOT" ]; then ldd "$program"; else "$CROSS" run -E LD_TRACE_LOADED_OBJECTS=1 "$program"; fi
+  done | awk '$2 == "=>" && $3 ~ /^\// { print $3 } $1 ~ /^\// && $2 ~ /^\(/ { print $1 }' | sort -u
+}
+
+query() { # ARGUMENT...: dpkg-query, on the system whose libraries the program uses
+  dpkg-query --admindir="$SYSROOT/var/lib/dpkg" "$@"
 }
 
 owners() { # LIBRARY...: the packages that they are of, for those who look for known holes
-  printf '*/%s\n' "${@##*/}" | xargs -d '\n' dpkg -S | cut -d: -f1 | sort -u
+  local names=("${@##*/}")
+  query -S "${names[@]/#/*/}" | cut -d: -f1 | sort -u
 }
 
 copyright() { # what the law, and the works that are linked in, want to be said
   cat "$ROOT/Packaging/copyright"
-  (cd "$ROOT/.build/checkouts" && cat swift-nio/Sources/CNIOLLHTTP/LICENSE swift-log/NOTICE.txt swift-nio/NOTICE.txt)
+  (cd "$BUILD/checkouts" && cat swift-nio/Sources/CNIOLLHTTP/LICENSE swift-log/NOTICE.txt swift-nio/NOTICE.txt)
 }
+
+# An arm64 program on another machine is packaged with the libraries of cross.sh, and answers through its emulator.
+ARCHITECTURE=$(architecture "$MARTLET")
+CROSS=$ROOT/Packaging/cross.sh
+BUILD=$ROOT/.build SYSROOT='' STRIP=strip RUNNABLE=$MARTLET
+if [ "$ARCHITECTURE" = arm64 ] && [ "$(uname -m)" != aarch64 ]; then
+  BUILD=$ROOT/.build-arm64 SYSROOT=$("$CROSS" sysroot) STRIP=aarch64-linux-gnu-strip RUNNABLE=$WORK/emulated/martlet
+  needs "$STRIP" binutils-aarch64-linux-gnu
+  mkdir "$WORK/emulated"
+  printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$MARTLET" >"$RUNNABLE"
+  printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$TESTBED" >"$RUNNABLE-testbed"
+  chmod 755 "$RUNNABLE"{,-testbed}
+fi
+VERSION=$("$RUNNABLE" --version | sed -n 's/^martlet Version: //p')

@@ -11,7 +11,7 @@ cp -r "$ROOT/Packaging/debian" "$ROOT/Deploy" "$WORK/martlet"
 (cd "$ROOT" && xargs -a Packaging/debian/martlet.docs cp --parents -t "$WORK/martlet")
 cp "$MARTLET" "$WORK/martlet/martlet"
 cp "$TESTBED" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
-"$ROOT/Packaging/manual.py" "$MARTLET" "$WORK/martlet"
+"$ROOT/Packaging/manual.py" "$RUNNABLE" "$WORK/martlet"
 cd "$WORK/martlet"
 copyright >debian/copyright
 cat >debian/changelog <<END
@@ -21,7 +21,8 @@ martlet ($VERSION) unstable; urgency=medium
 
  -- $(sed -n 's/^Maintainer: //p' debian/control)  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
 END
-DEB_RULES_REQUIRES_ROOT=no debian/rules binary >"$WORK/log" 2>&1 || { cat "$WORK/log" >&2; exit 1; }
+DEB_RULES_REQUIRES_ROOT=no SYSROOT=$SYSROOT dpkg-architecture -a "$ARCHITECTURE" -c debian/rules binary \
+  >"$WORK/log" 2>&1 || { cat "$WORK/log" >&2; exit 1; }
 rm -f "$PACKAGES"/martlet*.deb
 mv "$WORK"/*.deb "$PACKAGES"
 ls "$PACKAGES"/*"_${VERSION}_"*.deb

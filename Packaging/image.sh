@@ -7,7 +7,7 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 needs curl curl
-architecture=$(architecture "$MARTLET")
+architecture=$ARCHITECTURE
 
 root=$WORK/root
 mkdir -p "$root"/{etc,tmp,usr/bin,usr/lib,usr/lib64,usr/share/doc/martlet,var/{tmp,lib/{martlet,dpkg/status.d}}} \
@@ -21,6 +21,7 @@ printf '%s\n' root:x:0: martlet:x:65532: >"$root/etc/group"
 copyright >"$root/usr/share/doc/martlet/copyright"
 
 # A shell and etcdctl, for hooks and for people.
+[ -z "$SYSROOT" ] || MARTLET_IMAGE_DEBS=${SYSROOT%/*}/apt-arm64/archives
 debs=${MARTLET_IMAGE_DEBS:-$WORK/debs}
 [ -n "${MARTLET_IMAGE_DEBS:-}" ] ||
   (cd "$debs" && apt-get -qq download {busybox-static,etcd-client}:"$architecture" ca-certificates 2>/dev/null)
@@ -28,7 +29,7 @@ for deb in "$debs"/{busybox-static,etcd-client,ca-certificates}_*.deb; do
   dpkg-deb --fsys-tarfile "$deb" | tar -C "$root" -x --keep-directory-symlink --exclude=./usr/share
   dpkg-deb -f "$deb" >"$root/var/lib/dpkg/status.d/$(dpkg-deb -f "$deb" Package)"
 done
-for name in $("$root/bin/busybox" --list); do
+for name in $(${SYSROOT:+"$CROSS" run} "$root/bin/busybox" --list); do
   [ -e "$root/bin/$name" ] || ln -s busybox "$root/bin/$name"
 done
 
@@ -40,16 +41,16 @@ ln -s ../../../etc/ssl/certs/ca-certificates.crt "$root/usr/lib/ssl/cert.pem"
 ln -s ../../../etc/ssl/certs "$root/usr/lib/ssl/certs"
 
 # The chart's bootstrap job calls the API server with it. Busybox's wget does not verify certificates.
-curl=/usr/bin/curl
+curl=$SYSROOT/usr/bin/curl
 install "$curl" "$root/bin/curl"
 
-strip -o "$root/bin/martlet" "$MARTLET"
-strip -o "$root/bin/martlet-testbed" "$TESTBED"
+"$STRIP" -o "$root/bin/martlet" "$MARTLET"
+"$STRIP" -o "$root/bin/martlet-testbed" "$TESTBED"
 # The name by which kubeadm's manifests call it.
 ln -s martlet "$root/bin/etcd"
 mapfile -t files < <(libraries "$MARTLET" "$TESTBED" "$curl")
-for file in "${files[@]}"; do install -D "$file" "$root$file"; done
-for package in curl $(owners "${files[@]}"); do dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
+for file in "${files[@]}"; do install -D "$SYSROOT$file" "$root$file"; done
+for package in curl $(owners "${files[@]}"); do query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
 
 target=$PACKAGES/martlet-$VERSION-image-$architecture.tar
 # MARTLET_IMAGE_DEFAULTS repeats these, so that the server does not warn when a flag or a file overrides one.

@@ -5,32 +5,32 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
-name=martlet-$VERSION-linux-$(architecture "$MARTLET")
+name=martlet-$VERSION-linux-$ARCHITECTURE
 place=$WORK/$name
 mkdir -p "$place/lib"
 mapfile -t files < <(libraries "$MARTLET" "$TESTBED")
 for file in "${files[@]}"; do
   case $file in
     # The process has the name of the file that it is started from.
-    */ld-linux*) cp -L "$file" "$place/lib/martlet" ;;
-    *) cp -L "$file" "$place/lib" ;;
+    */ld-linux*) cp -L "$SYSROOT$file" "$place/lib/martlet" ;;
+    *) cp -L "$SYSROOT$file" "$place/lib" ;;
   esac
 done
-strip -o "$place/lib/program" "$MARTLET"
+"$STRIP" -o "$place/lib/program" "$MARTLET"
 cat >"$place/martlet" <<'END'
 #!/bin/sh
 # Starts Martlet with the libraries beside it, whatever the system has.
 lib=$(dirname "$(readlink -f "$0")")/lib
 exec "$lib/martlet" --argv0 "$0" --library-path "$lib" "$lib/program" "$@"
 END
-strip -o "$place/lib/testbed" "$TESTBED"
+"$STRIP" -o "$place/lib/testbed" "$TESTBED"
 sed 's|$lib/program|$lib/testbed|' "$place/martlet" >"$place/martlet-testbed"
 chmod 755 "$place"/martlet{,-testbed}
 cp "$ROOT/Testbed/Examples/watcher.py" "$place"
 cp "$ROOT/Deploy/kubectl-martlet" "$place"
-"$ROOT/Packaging/manual.py" "$MARTLET" "$place"
+"$ROOT/Packaging/manual.py" "$RUNNABLE" "$place"
 copyright >"$place/copyright"
-owners "${files[@]}" | xargs dpkg-query -W >"$place/lib/packages.txt"
+query -W $(owners "${files[@]}") >"$place/lib/packages.txt"
 tar -C "$WORK" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cf - "$name" |
   gzip -9n >"$PACKAGES/$name.tar.gz"
 ls -l "$PACKAGES/$name.tar.gz"
