@@ -296,3 +296,13 @@ if Context.environment["MARTLET_UNIT"] != nil {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
     }
 }
+
+// `make arm64-unit` runs only the tests of Raft and Storage, so it builds nothing else.
+if Context.environment["MARTLET_UNIT"] == "core" {
+    let kept = [
+        "Raft", "RaftTests", "Storage", "StorageTests", "Machine", "TestSupport", "CSQLite", "CLZ4",
+        "CChecksum", "CFileSystem", "CArguments",
+    ]
+    package.products = []
+    package.targets.removeAll { !kept.contains($0.name) }
+}
