@@ -9,7 +9,12 @@ SHELL := /bin/bash
 PACKAGES := libsqlite3-dev libssl-dev liblz4-dev libnghttp2-dev zlib1g-dev libyaml-dev pkg-config
 MODULES := sqlite3 openssl liblz4 libnghttp2 zlib yaml-0.1
 SOURCES := $(wildcard Package.swift Sources Tests Simulation Lab Testbed Benchmarks Fuzz)
-MARTLET := .build/release/martlet
+# ARCH=arm64 on another machine cross-builds with Debian's compiler, in a build directory of its own.
+CROSS := $(if $(filter aarch64,$(shell uname -m)),,$(filter arm64,$(ARCH)))
+BUILD := .build$(if $(CROSS),-arm64)
+CROSS_BUILD := Packaging/cross.sh build
+SWIFT_BUILD := $(if $(CROSS),$(CROSS_BUILD) $(BUILD),swift build)
+MARTLET := $(BUILD)/release/martlet
 # The Swift runtime is linked statically, so the binary runs on hosts without Swift. Cross-module optimization saves
 # an eighth of a read's CPU time. The server's modules call each other constantly, so the size limit for inlining
 # across modules is raised from 20 to 300 instructions. Runtime exclusivity checks are off here, and on in the tests'
@@ -55,7 +60,8 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
-        sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image try-packages clean
+        sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
+        test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim clean
 
 help:
 	@echo 'Run:'
@@ -68,6 +74,8 @@ help:
 	@echo '  make deb             build packages for Debian and Ubuntu'
 	@echo '  make tarball         build a self-contained archive for other Linux systems'
 	@echo '  make image           build a container image'
+	@echo '                       on amd64, ARCH=arm64 makes these five cross-build in .build-arm64'
+	@echo '  make image-index     on amd64, build one image for amd64 and arm64'
 	@echo '  make clean           remove build and test artifacts'
 	@echo 'Test:'
 	@echo '  make test            run lint, the unit tests, and the conformance tests with real clients'
@@ -90,6 +98,8 @@ help:
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
 	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
+	@echo '  make test-arm64      on amd64, test the arm64 build under qemu-user; its parts are'
+	@echo '                       arm64-cluster, arm64-conformance, arm64-unit and arm64-sim'
 	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
 	@echo 'Deterministic simulation and failover experiments:'
 	@echo '  make sim             simulate whole clusters with new seeds for TIME=60 seconds (FLAGS=--short adds flags);'
@@ -124,10 +134,10 @@ setup-python:
 	@if ! python3 -c 'import ensurepip, venv' 2>/dev/null; then $(call install,python3-venv); fi
 
 build: setup
-	swift build $(RELEASE) --product martlet
+	$(SWIFT_BUILD) $(RELEASE) --product martlet
 
 testbed: build
-	swift build $(RELEASE) --product martlet-testbed
+	$(SWIFT_BUILD) $(RELEASE) --product martlet-testbed
 
 run: build
 	@echo
@@ -326,9 +336,35 @@ failover: setup
 steady: setup
 	Benchmarks/steady.sh $(STEADY)
 
-# The results are in .build/packages.
+# The results are in .build/packages, or in .build-arm64/packages after a cross build.
 deb tarball image: testbed
-	Packaging/$@.sh
+	Packaging/$@.sh $(BUILD)/release/martlet $(BUILD)/packages
+
+image-index: image
+	$(MAKE) --no-print-directory image ARCH=arm64
+	version=$$($(MARTLET) --version | sed -n 's/^martlet Version: //p'); \
+	Packaging/index.py .build/packages/martlet-$$version-image.tar .build/packages/martlet-$$version-image-amd64.tar \
+	    .build-arm64/packages/martlet-$$version-image-arm64.tar
+
+test-arm64: arm64-cluster arm64-conformance arm64-unit arm64-sim
+
+arm64-cluster: build
+	$(MAKE) --no-print-directory tarball ARCH=arm64
+	Tests/arm64.sh cluster
+
+arm64-conformance:
+	$(MAKE) --no-print-directory build ARCH=arm64
+	Tests/arm64.sh conformance
+
+# Debian lacks the library of Swift Testing's overlay for Foundation, which these tests do not use.
+arm64-unit:
+	MARTLET_UNIT=core $(CROSS_BUILD) .build-arm64-unit --build-tests \
+	    -Xswiftc -Xfrontend -Xswiftc -disable-cross-import-overlays
+	Tests/arm64.sh unit
+
+arm64-sim: sim-build
+	$(CROSS_BUILD) .build-arm64-sim $(SIM_FLAGS) --product martlet-sim
+	Tests/arm64.sh sim
 
 # Creates Debian root file systems, which takes minutes and needs root.
 try-packages: deb tarball image
