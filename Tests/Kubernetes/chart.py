@@ -56,7 +56,8 @@ class Chart(ReleaseGroup):
         return (
             self.install, self.upgrade_and_roll_back, self.scale_up_and_down, self.lose_a_pod, self.lose_a_volume,
             self.back_up_to_s3, self.restore_to_a_time, self.lose_the_restored_volume,
-            self.upgrade_and_roll_back_after_the_restore, self.undo_from_a_pod, self.lose_all_volumes,
+            self.upgrade_and_roll_back_after_the_restore, self.undo_from_a_pod, self.restore_under_another_name,
+            self.lose_all_volumes,
         )
 
     def install(self) -> None:
@@ -97,17 +98,22 @@ class Chart(ReleaseGroup):
         listed = json.loads(self.release.exec("martlet", "backup", "list", ARCHIVE, "--format=json"))
         assert listed["default_restore"], listed
 
-    def restore_to_a_time(self) -> None:
-        release, writer = self.release, self.writer
+    def _uninstall_after_a_point(self) -> tuple[str, ...]:
+        """Returns the values that restore a time before the last writes."""
+        writer = self.writer
         writer.pause()
         point, kept = quiet_second(), writer.acknowledged.copy()
         writer.resume()
         writer.check(3)
         writer.pause()
-        writer.acknowledged, writer.discarded = kept, writer.acknowledged - kept
+        writer.discarded |= writer.acknowledged - kept
+        writer.acknowledged = kept
+        self.release.helm("uninstall", self.release.name)
+        return BACKUP, f"restore.from={ARCHIVE}", f"restore.to={point}"
 
-        release.helm("uninstall", "martlet")
-        restore = BACKUP, f"restore.from={ARCHIVE}", f"restore.to={point}"
+    def restore_to_a_time(self) -> None:
+        release, writer = self.release, self.writer
+        restore = self._uninstall_after_a_point()
         refused(lambda: release.install(NEW, *restore), "may hold an earlier cluster")
         release.delete_data()
         release.install(NEW, *restore)
@@ -136,6 +142,17 @@ class Chart(ReleaseGroup):
         assert client.read("/app/")[1] == keys
         self.writer.check(3)
 
+    def restore_under_another_name(self) -> None:
+        """This is the second restore from the archive, and the old volumes stay."""
+        release = self.release
+        restore = self._uninstall_after_a_point()
+        release.name = "restored"
+        release.install(NEW, *restore)
+        self.writer.connect()
+        self.writer.check(3)
+        release.exec("martlet", "backup", "check")
+        assert release.get("pvc/data-martlet-0")["status"]["phase"] == "Bound"
+
     def lose_all_volumes(self) -> None:
         """Neither the pods, nor an upgrade, nor a rollback may restore again or bootstrap."""
         release = self.release
@@ -143,8 +160,8 @@ class Chart(ReleaseGroup):
         release.stop()
         release.kubectl("delete", "pvc", "--all")
         release.upgrade(f"image={NEW}")
-        release.helm("rollback", "martlet", "1")
-        release.kubectl("scale", "statefulset", "martlet", "--replicas=3")
+        release.helm("rollback", release.name, "1")
+        release.kubectl("scale", "statefulset", release.name, "--replicas=3")
         wait(lambda: [pod["status"]["phase"] for pod in release.pods().values()] == ["Running"] * 3, "the pods run")
         # Longer than DNS caches an address.
         time.sleep(40)

@@ -32,7 +32,7 @@ class Plain(ReleaseGroup):
             "kubernetes.io/hostname": "example.com/rack", "cpu: 500m": "cpu: 20m", "memory: 1Gi": "memory: 64Mi",
         })
         self.release.kubectl("apply", "-f", "-", stdin=self.manifest)
-        self.writer.connect("martlet-tls")
+        self.writer.connect("tls")
         self.check_image(NEW)
 
     def change_the_image(self) -> None:

@@ -19,7 +19,6 @@ OLD, NEW = "localhost/martlet:old", "localhost/martlet:new"
 AGAIN = "localhost/martlet:again"
 # All pods share one small node.
 SMALL = "apart=false,resources.requests.cpu=20m,resources.requests.memory=64Mi"
-LABELS = "app.kubernetes.io/instance=martlet,app.kubernetes.io/name=martlet"
 
 
 class CommandFailed(Exception):
@@ -67,15 +66,19 @@ def is_ready(pod: dict) -> bool:
 
 
 class Release:
-    """The release `martlet`, in a new namespace under restricted Pod Security."""
+    """A release in a new namespace under restricted Pod Security."""
 
     def __init__(self, namespace: str):
-        self.namespace = namespace
+        self.namespace, self.name = namespace, "martlet"
         run("kubectl", "create", "namespace", namespace)
         run("kubectl", "label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
-        # A released volume is not reused, and the longest group makes 13 claims.
-        for _ in range(16):
+        # A released volume is not reused, and the longest group makes 16 claims.
+        for _ in range(19):
             add_volume()
+
+    @property
+    def labels(self) -> str:
+        return f"app.kubernetes.io/instance={self.name},app.kubernetes.io/name=martlet"
 
     def kubectl(self, *arguments: str, stdin: str = "") -> str:
         return run("kubectl", "-n", self.namespace, *arguments, stdin=stdin)
@@ -87,16 +90,16 @@ class Release:
         return json.loads(self.kubectl("get", "-o", "json", *arguments))
 
     def exec(self, *command: str) -> str:
-        return self.kubectl("exec", "martlet-0", "--", *command)
+        return self.kubectl("exec", f"{self.name}-0", "--", *command)
 
     def install(self, image: str, *values: str) -> str:
-        return self.helm("install", "martlet", CHART, "--set", ",".join([f"image={image}", SMALL, *values]))
+        return self.helm("install", self.name, CHART, "--set", ",".join([f"image={image}", SMALL, *values]))
 
     def upgrade(self, *values: str) -> str:
-        return self.helm("upgrade", "martlet", CHART, "--reuse-values", "--set", ",".join(values))
+        return self.helm("upgrade", self.name, CHART, "--reuse-values", "--set", ",".join(values))
 
     def stop(self) -> None:
-        self.kubectl("scale", "statefulset", "martlet", "--replicas=0")
+        self.kubectl("scale", "statefulset", self.name, "--replicas=0")
         wait(lambda: not self.pods(), "the pods are gone")
 
     def remove(self) -> None:
@@ -106,10 +109,10 @@ class Release:
         run("kubectl", "delete", "namespace", self.namespace, "--wait=false")
 
     def delete_data(self) -> None:
-        self.kubectl("delete", "job,pvc", "-l", LABELS)
+        self.kubectl("delete", "job,pvc", "-l", self.labels)
 
     def pods(self) -> dict[str, dict]:
-        listed = kubernetes(f"/api/v1/namespaces/{self.namespace}/pods?labelSelector={LABELS}")
+        listed = kubernetes(f"/api/v1/namespaces/{self.namespace}/pods?labelSelector={self.labels}")
         return {pod["metadata"]["name"]: pod for pod in listed["items"]}
 
     def members(self) -> dict[str, dict]:
@@ -118,10 +121,10 @@ class Release:
 
     def settle(self, size: int) -> None:
         """Waits for that many ready pods of the newest revision, each of which is a voter."""
-        names = {f"martlet-{ordinal}" for ordinal in range(size)}
+        names = {f"{self.name}-{ordinal}" for ordinal in range(size)}
 
         def has_pods() -> bool:
-            statefulset = kubernetes(f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/martlet")
+            statefulset = kubernetes(f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
             status, pods = statefulset["status"], self.pods()
             return (status.get("observedGeneration") == statefulset["metadata"]["generation"] and set(pods) == names
                     and all(is_ready(pod) and pod["metadata"]["labels"]["controller-revision-hash"]

@@ -20,12 +20,12 @@ def encode(text: str) -> str:
 
 
 class Client:
-    """Uses the JSON gateway, with the certificate in a Secret."""
+    """Uses the JSON gateway, with the certificate in the Secret RELEASE-`secret`."""
 
-    def __init__(self, release: Release, secret: str = "martlet-client-tls"):
-        self.service = release.get("service/martlet-client")["spec"]["clusterIP"]
+    def __init__(self, release: Release, secret: str = "client-tls"):
+        self.service = release.get(f"service/{release.name}-client")["spec"]["clusterIP"]
         with tempfile.TemporaryDirectory() as folder:
-            for name, value in release.get(f"secret/{secret}")["data"].items():
+            for name, value in release.get(f"secret/{release.name}-{secret}")["data"].items():
                 Path(folder, name).write_bytes(base64.b64decode(value))
             self.tls = ssl.create_default_context(cafile=f"{folder}/ca.crt")
             self.tls.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
@@ -91,7 +91,7 @@ class Writer(Loop):
         # Keys that a restore to an earlier point must have dropped.
         self.discarded: set[str] = set()
 
-    def connect(self, secret: str = "martlet-client-tls") -> None:
+    def connect(self, secret: str = "client-tls") -> None:
         """Starts writing to a new installation."""
         self.client = Client(self.release, secret)
         self.cluster_ids: set[str] = set()
