@@ -72,11 +72,11 @@ struct LocalMember {
                 Console.warn("martlet: not using \(error)")
             }
         }
-        return LocalMember(
-            source: sources.joined(separator: " and "), environment: variables,
-            directory: directory,
-            service: (user, readable)
-        ).ifConfigured
+        let member = LocalMember(
+            source: (sources.isEmpty ? readable : sources).joined(separator: " and "),
+            environment: variables, directory: directory, service: (user, readable))
+        // A syntax error may hide all settings, and `martlet check` must then report it.
+        return readable.flatMap(ServiceCheck.syntaxErrors).isEmpty ? member.ifConfigured : member
     }
 
     /// Nil unless a variable sets a real flag; Kubernetes, for example, sets ETCD_SERVICE_HOST in unrelated pods.

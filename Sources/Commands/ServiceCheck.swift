@@ -2,7 +2,6 @@
 // Belongs here: problems that loading the settings as root would miss. Never here: settings (CheckCommand.swift).
 
 internal import Etcd
-internal import Formatting
 internal import Glibc
 internal import Member
 internal import NIOCore
@@ -54,27 +53,10 @@ struct ServiceCheck {
         checkDirectories()
     }
 
-    /// Describes what systemd reads differently than the author of an environment file meant it.
     static func syntaxErrors(of file: String) -> [String] {
         do throws(ConfigurationError) {
             let bytes = try ConfigurationFile.readBytes(file)
-            guard !bytes.contains(0) else {
-                return ["\(file) has zero bytes, as UTF-16 does: save it as UTF-8"]
-            }
-            let text = String(decoding: bytes, as: UTF8.self)
-            var errors = EnvironmentFile.variablesWithComments(in: text).map {
-                "systemd reads the # comment after \($0) in \(file) as part of the value: move it to its own line"
-            }
-            errors += EnvironmentFile.malformedLines(in: text).map { "\(file): \($0)" }
-            if EnvironmentFile.continuesLineWithCRLF(text) {
-                errors.append("systemd does not continue lines that end in CRLF: use LF in \(file)")
-            }
-            let lines = EnvironmentFile.linesThatSystemdIgnores(in: bytes)
-            guard let first = lines.first else { return errors }
-            errors.append(
-                "systemd ignores \(Units.count(lines.count, "line")) of \(file), from line \(first): remove "
-                    + "\"export\" or the byte-order mark before the name")
-            return errors
+            return EnvironmentFile.errors(in: String(decoding: bytes, as: UTF8.self), of: file)
         } catch {
             return ["\(error)"]
         }

@@ -143,8 +143,9 @@ def test_check_sees_a_service_as_systemd_does(machines):
         ("\ufeffETCD_NAME=n0\n" + settings, "systemd ignores 1 line of"),
         (settings + "ETCD_ENABLE_PPROF true\n", "/etc/martlet/martlet.env: ETCD_ENABLE_PPROF has no ="),
         (settings + "E\0T\0C\0D\0\n", "/etc/martlet/martlet.env has zero bytes"),
-        (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a # ours\n", "systemd reads the # comment after ETCD_INITIAL_CLUSTER"),
-        (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a\\\r\nb\r\n", "systemd does not continue lines that end in CRLF"),
+        (settings + "ETCD_INITIAL_CLUSTER_TOKEN=a # ours\n", "/etc/martlet/martlet.env: systemd reads the # comment"),
+        (settings + "OTHER=a\\\r\nb\r\n", "/etc/martlet/martlet.env: OTHER continues after a CR"),
+        ("ETCD_NAME: n0\n", "/etc/martlet/martlet.env: ETCD_NAME has no ="),
         (settings + "ETCD_WAL_DIR=/etc/wal/own\n", "the user martlet cannot create or write /etc/wal/own"),
         ((machines.out / "n1/martlet.env").read_text(), f"this host does not have the address {machines.hosts[1]}"),
     ]:

@@ -25,92 +25,55 @@ import Testing
             ])
     }
 
-    @Test func commentsAfterValuesAreFound() {
-        let text = """
-            # ETCD_A=1 # unused
-            ETCD_B=1 # one
-            ETCD_C="1" # "one"
-            ETCD_D= #none
-            ETCD_E=a,\\
-            b\t#two
-            ETCD_F="a # b"
-            ETCD_G=a#b
-            OTHER=1 # one
-            """
-        #expect(
-            EnvironmentFile.variablesWithComments(in: text) == [
-                "ETCD_B", "ETCD_C", "ETCD_D", "ETCD_E",
-            ])
+    @Test(arguments: [
+        (#"ETCD_A="a # b""#, "a # b"), ("ETCD_A=a#b", "a#b"), ("ETCD_A=it's", "it's"),
+        ("ETCD_A=", ""), ("# ETCD_A=0 # unused\nOTHER=1 # one\nnothing\nETCD_A = 1 ", "1"),
+        (#"ETCD_A="a\"b # c\\ \d""#, #"a"b # c\ \d"#), (#"ETCD_A="a" 'b'"#, "ab"),
+        ("ETCD_A=\"a=1,\n\nb=2\"\n", "a=1,\n\nb=2"), ("ETCD_A='c\nd # e' \n", "c\nd # e"),
+        ("ETCD_A=\"f\\\ng\"\n", "fg"), ("ETCD_A=d\\\n\nETCD_B=e\n", "d"),
+        (#"ETCD_A=a\-b"#, "a-b"), ("ETCD_A=a\\\\\nETCD_B=b", "a\\"),
+        ("\u{feff}# C:\\\r\n ; D:\\\r\nETCD_A='1'\r\n", "1"), ("# caf\u{fffd}\nETCD_A=1", "1"),
+    ])
+    func aValidFileHasNoErrors(text: String, value: String) {
+        #expect(EnvironmentFile.variables(in: text)["ETCD_A"] == value)
+        #expect(EnvironmentFile.errors(in: text, of: "f") == [])
     }
 
-    @Test func malformedLinesAreFound() {
-        let text = """
-            ETCD_A secret
-            ETCD_B="open
-            ETCD_C=“curly”
-            ETCD_D="closed"
-            ETCD_E=it's
-            ETCD_F=
-            ETCD_G="a" ; comment
-            OTHER='open
-            nothing
-            """
-        #expect(
-            EnvironmentFile.malformedLines(in: text) == [
-                "ETCD_A has no =", "the quote of ETCD_B does not end on its line",
-                "ETCD_C has typographic quotes", "text follows the closing quote of ETCD_G",
-                "the quote of OTHER does not end on its line",
-            ])
-    }
+    private static let mistakes: [(String, [String])] = [
+        (
+            "the # comment after ETCD_A",
+            [
+                "ETCD_A=1 # one", #"ETCD_A="1" # "one""#, "ETCD_A= #none", "ETCD_A=a,\\\nb\t#two",
+                #"ETCD_A='a\' # c'"#, "ETCD_A='a\nb' # c",
+            ]
+        ),
+        ("ETCD_A has no =", ["ETCD_A secret", "ETCD_A: secret=1"]),
+        (
+            "does not end on its line",
+            [
+                "OTHER='secret", "ETCD_A='a\nETCD_B=b'", "ETCD_A='a\n# the members'",
+                #"ETCD_A="a\""#, "ETCD_A=\"a\"\"\nETCD_B=b", "ETCD_A='a\nAWS_REGION=x'",
+            ]
+        ),
+        ("a backslash joins", ["ETCD_A=a \\\nETCD_B=b", "ETCD_A=a,\\\n# b,\\\nc"]),
+        ("after a CR", ["ETCD_A=a\\\r\nb", "ETCD_A=\"a\\\r\nb\"", "ETCD_A='a\r\nb'\r\n"]),
+        ("typographic quotes", ["ETCD_A=“secret”"]),
+        ("text follows the closing quote", [#"ETCD_A="a" ; comment"#]),
+        ("before 254 ignores ETCD_A", ["# old \\\nETCD_A=1"]),
+        ("is not UTF-8", ["OTHER=caf\u{fffd}"]),
+        ("begins or ends with", ["ETCD_A=/x\u{a0}", "ETCD_A='/x\n'"]),
+        (
+            "systemd ignores 1 line",
+            ["export ETCD_A=1", "\u{feff}ETCD_A=1", "\u{a0}ETCD_A=1", "ETCD_A\u{a0}=1"]
+        ),
+    ]
 
-    @Test func aHashAfterAnEscapedQuoteIsNoComment() {
-        let text = #"ETCD_A="a\"b # c\\ \d""#
-        #expect(EnvironmentFile.variables(in: text) == ["ETCD_A": #"a"b # c\ \d"#])
-        #expect(EnvironmentFile.variablesWithComments(in: text).isEmpty)
-        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
-        // Single quotes have no escapes.
-        #expect(EnvironmentFile.variablesWithComments(in: #"ETCD_A='a\' # c'"#) == ["ETCD_A"])
-    }
-
-    @Test func aQuotedValueMaySpanLines() {
-        let text = "ETCD_A=\"a=1,\n\nb=2\"\nETCD_B='c\nd # e' \nETCD_C=\"f\\\ng\"\n"
-        #expect(
-            EnvironmentFile.variables(in: text) == [
-                "ETCD_A": "a=1,\n\nb=2", "ETCD_B": "c\nd # e", "ETCD_C": "fg",
-            ])
-        #expect(EnvironmentFile.variablesWithComments(in: text).isEmpty)
-        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
-        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1,\n2'\nB=1\n") == "A=3\nB=1\n")
-    }
-
-    @Test func aQuoteThatEnclosesTooMuchIsFound() {
-        for value in [
-            "'a\r\nb'\r\n", "'a\nETCD_B=b'", "'a\n# the members'", "'a\nb' # c", #""a\""#,
-        ] {
-            #expect(
-                EnvironmentFile.malformedLines(in: "ETCD_A=\(value)") == [
-                    "the quote of ETCD_A does not end on its line"
-                ])
+    @Test(arguments: mistakes) func aMistakeIsReportedOnce(message: String, texts: [String]) {
+        for text in texts {
+            let errors = EnvironmentFile.errors(in: text, of: "f")
+            #expect(errors.map { $0.contains(message) } == [true], "\(text): \(errors)")
+            #expect(!errors.joined().contains("secret"))
         }
-    }
-
-    @Test func onlyACommentMayEndInABackslashAndCRLF() {
-        let text = "\u{feff}# C:\\\r\nETCD_A='1'\r\n ; D:\\\r\nETCD_B=2\r\n"
-        #expect(!EnvironmentFile.continuesLineWithCRLF(text))
-        #expect(EnvironmentFile.malformedLines(in: text).isEmpty)
-        #expect(EnvironmentFile.variables(in: text) == ["ETCD_A": "1", "ETCD_B": "2"])
-        for value in ["a\\\r\nb", "\"a\\\r\nb\"", "a\\\n#b\\\r\nc"] {
-            #expect(EnvironmentFile.continuesLineWithCRLF("ETCD_A=\(value)"))
-        }
-    }
-
-    @Test func aContinuedValueTakesTheNextLineWhateverItIs() {
-        let text = "ETCD_A=a,\\\n# b,\\\nc\nETCD_B=d\\\n\nETCD_C=e\n"
-        #expect(
-            EnvironmentFile.variables(in: text) == [
-                "ETCD_A": "a,# b,c", "ETCD_B": "d", "ETCD_C": "e",
-            ])
-        #expect(EnvironmentFile.variablesWithComments(in: text) == ["ETCD_A"])
     }
 
     @Test func aCarriageReturnBeforeALineFeedIsFound() {
@@ -126,5 +89,7 @@ import Testing
         #expect(
             EnvironmentFile.setting("A", to: "2", in: "#A=0\n\nexport A=1\nAB=1\n")
                 == "#A=0\n\nexport A=2\nAB=1\n")
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1,\n2'\nB=1\n") == "A=3\nB=1\n")
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1\nB=1\n") == "A=3\nB=1\n")
     }
 }
