@@ -64,3 +64,5 @@ int process_confine(const char *name) {
   if (prctl(PR_SET_DUMPABLE, 0UL, 0UL, 0UL, 0UL) != 0) return -1;
   return prctl(PR_SET_NO_NEW_PRIVS, 1UL, 0UL, 0UL, 0UL);
 }
+
+void process_disable_huge_pages(void) { prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL); }

@@ -75,6 +75,11 @@ def test_a_watch_gets_more_previous_values_than_the_member_has_memory(limited):
     assert [event.prev_kv.value == b"%03d" % number * 333_333 for number, event in enumerate(events)] == [True] * 200
 
 
+def test_a_member_uses_no_transparent_huge_pages(limited):
+    server, _ = limited
+    assert "THP_enabled:\t0\n" in Path(f"/proc/{server.pid}/status").read_text()
+
+
 def test_stalled_watches_are_canceled_and_reported(limited):
     server, client = limited
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k")).SerializeToString()

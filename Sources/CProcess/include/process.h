@@ -21,3 +21,6 @@ int process_spawn(int executable, int stream, char *const *arguments, char *cons
 ///
 /// Returns 0, or -1 with errno.
 int process_confine(const char *name);
+
+/// Turns transparent huge pages off for this process and its children, if the kernel allows it.
+void process_disable_huge_pages(void);

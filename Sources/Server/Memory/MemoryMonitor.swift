@@ -3,6 +3,7 @@
 // Source: mallopt(3), proc_pid_statm(5). The accounting misses fragmentation, so the resident size is checked too.
 
 internal import CMalloc
+internal import CProcess
 internal import Calls
 internal import Glibc
 internal import Logging
@@ -34,6 +35,8 @@ final class MemoryMonitor: @unchecked Sendable {
     static func configureAllocator(for budget: MemoryBudget = MemoryBudget()) {
         mallopt(M_MMAP_THRESHOLD, budget.isTight ? 256 << 10 : 1 << 20)
         mallopt(M_TRIM_THRESHOLD, Int32(budget.allocatorBytes))
+        // With huge pages, which glibc 2.43 requests on arm64, each thread's heap keeps 2 MiB or more resident.
+        process_disable_huge_pages()
     }
 
     init(_ memory: NodeMemory, pages: PageStore, status: SharedStatus, logger: Logger) {
