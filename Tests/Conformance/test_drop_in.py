@@ -7,6 +7,7 @@ martlet. Never here: that every flag is known (test_flags.py), what single featu
 from __future__ import annotations
 
 import re
+import socket
 import ssl
 import subprocess
 import urllib.request
@@ -18,7 +19,7 @@ import pytest
 
 from auth import DENIED, ROOT_PASSWORD, Auth
 from client import Client, rejected
-from cluster import Cluster
+from cluster import Cluster, wait_until
 from server import HOST, Certificates, Server, binary, free_port, make_certificates
 
 HEALTHY = '"health":"true"'
@@ -124,6 +125,14 @@ def test_a_cluster_whose_members_advertise_other_spellings_restarts() -> None:
                 cluster.client(member).put(b"key", value)
             for member in cluster.members:
                 member.stop()
+
+        # The other spelling must not make a member count as a copy, which would ignore a reachable majority.
+        forced, paused, _ = cluster.members
+        with socket.create_server((paused.host, paused.peer_port)):
+            forced.flags.append("--force-new-cluster")
+            forced.start(wait=False)
+            wait_until(lambda: "a majority can be reached" in forced.log(), "the member waits for the majority")
+            forced.kill()
 
 
 def test_a_certificate_of_no_user_passes_the_health_check(certificates: Certificates) -> None:

@@ -17,6 +17,7 @@ internal import Transport
 /// Waits for a leader after a start with the flag; peers count as lost if there is no leader and no reachable majority.
 final class ForcedStart: Sendable {
     private let directory: DataDirectory
+    private let advertisedURLs: [EndpointURL]
     private let pollsMin: Int
     private let logger: Logger
     private let stopping = StopSignal()
@@ -40,6 +41,7 @@ final class ForcedStart: Sendable {
     ) throws(NodeError) {
         self.directory = directory
         self.logger = logger
+        advertisedURLs = configuration.initialAdvertisePeerURLs
         pollsMin = Self.pollsMin(
             electionTimeoutMilliseconds: configuration.electionTimeoutMilliseconds)
         let isWanted = try wrappingErrors(in: NodeError.offline) { () throws(CommandError) in
@@ -78,11 +80,16 @@ final class ForcedStart: Sendable {
                 guard status.hungLoop == nil else { continue }
                 polls += 1
                 guard polls % Self.pollsPerAttempt == 0 else { continue }
-                if status.isURLUnconfirmed {
+                // With an unreadable member table, there is no usable data for a new cluster either.
+                guard let members = members(in: pages) else {
+                    polls = 0
+                    continue
+                }
+                if status.isURLUnconfirmed, !mayBeListed(as: ownID, in: members) {
                     // Peers never dial this process's address, so even a reachable majority may never give it a leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
                     if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
-                } else if let reached = reachableMajority(pages, ownID) {
+                } else if let reached = reachableMajority(members, ownID) {
                     // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
                     (polls, hasWarned) = (0, !reached.isEmpty)
@@ -114,19 +121,27 @@ final class ForcedStart: Sendable {
             metadata: ["reached": "\(reached.joined(separator: ", "))"])
     }
 
-    /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
-    ///
-    /// It is empty if the member table cannot be read.
-    private func reachableMajority(_ pages: PageStore, _ ownID: MemberID) -> [String]? {
-        let voters: [MemberRow]
+    private func members(in pages: PageStore) -> [MemberRow]? {
         do throws(StorageError) {
-            voters = try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
+            return try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
                 try MemberTable(connection: reader.connection).all()
-            }.filter { $0.role == .voter }
+            }
         } catch {
-            // Keep waiting: with an unreadable member table, there is no usable data for a new cluster either.
-            return []
+            return nil
         }
+    }
+
+    /// Whether an advertised URL may be another spelling of a listed one; a false match only makes a copy wait.
+    private func mayBeListed(as ownID: MemberID, in members: [MemberRow]) -> Bool {
+        let listed = members.filter { $0.member == ownID }.flatMap(\.peerURLs)
+            .compactMap(EndpointURL.init(valid:))
+        return advertisedURLs.spelled(as: listed, lookup: SystemResolver().hostLookup())
+            .contains(where: listed.contains)
+    }
+
+    /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
+    private func reachableMajority(_ members: [MemberRow], _ ownID: MemberID) -> [String]? {
+        let voters = members.filter { $0.role == .voter }
         let reached = voters.filter { $0.member != ownID }.compactMap { row in
             row.peerURLs.first { text in
                 guard !stopping.isTriggered, let url = EndpointURL(valid: text) else {
