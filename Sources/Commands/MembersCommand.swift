@@ -97,7 +97,8 @@ enum MembersCommand {
                 }
             case .wait(let reason), .noQuorum(let reason): reportWaiting(reason, &lastReason)
             }
-            try client.pause(step)
+            // A probe writes nothing, and a longer pause would delay the new cluster.
+            try client.pause(step, milliseconds: 150)
         }
     }
 

@@ -20,7 +20,6 @@ struct PeerCommandClient {
 
     /// A negative count only queries the desired size, and changes nothing.
     static var sizeQuery: DeclareMembersRequest { .with { $0.count = -1 } }
-    private static let pauseNanoseconds: UInt64 = 500_000_000
     /// A member that does not respond to a probe within this time counts as down.
     private static let probeNanoseconds: UInt64 = 5_000_000_000
 
@@ -190,13 +189,13 @@ struct PeerCommandClient {
     }
 
     /// Waits before the next attempt; throws once the deadline has passed.
-    func pause(_ step: BootstrapStep) throws(CommandError) {
+    func pause(_ step: BootstrapStep, milliseconds: UInt64 = 500) throws(CommandError) {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {
             if case .wait(let reason) = step { throw .refused("timed out: \(reason)") }
             if case .noQuorum(let reason) = step { throw .refused(reason) }
             throw .refused("timed out: the members did not accept the bootstrap request")
         }
-        _ = StopSignal().pause(until: now + Self.pauseNanoseconds)
+        _ = StopSignal().pause(until: now + milliseconds * 1_000_000)
     }
 }
