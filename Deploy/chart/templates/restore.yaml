@@ -20,7 +20,7 @@ one that loses its volume can only join. The claim is new, so there is no earlie
 {{- /* Without the job, its claim shows that an upgrade would bootstrap an empty cluster in place of the restore. */}}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name) }}
 {{- if and (not .Release.IsInstall) (dig "metadata" "annotations" "helm.sh/hook" "" $claim) $state.pending (not (lookup "v1" "ConfigMap" $namespace (printf "%s-found" $name))) }}
-{{- fail (printf "a restore failed or timed out. %s" $remedy) }}
+{{- fail (printf "a restore failed or timed out, or the claim is from an earlier release. To keep the data of an earlier release, uninstall, and install with bootstrap=false. %s" $remedy) }}
 {{- end }}
 
 {{- if not $restore.from }}
