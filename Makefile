@@ -340,9 +340,10 @@ steady: setup
 deb tarball image: testbed
 	Packaging/$@.sh $(BUILD)/release/martlet $(BUILD)/packages
 
-image-index: image
+image-index:
+	$(MAKE) --no-print-directory image ARCH=amd64
 	$(MAKE) --no-print-directory image ARCH=arm64
-	version=$$($(MARTLET) --version | sed -n 's/^martlet Version: //p'); \
+	version=$$(.build/release/martlet --version | sed -n 's/^martlet Version: //p'); \
 	Packaging/index.py .build/packages/martlet-$$version-image.tar .build/packages/martlet-$$version-image-amd64.tar \
 	    .build-arm64/packages/martlet-$$version-image-arm64.tar
 
