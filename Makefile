@@ -27,7 +27,7 @@ IMPORTS := --explicit-target-dependency-import-check error
 # `make unit` compiles whole modules, because in batch mode every batch parses the module again and expands all its
 # test macros. It has its own build directory, so `swift test` stays incremental. Backtraces need only line tables,
 # and LLVM's IR verification is skipped to save time.
-UNIT_FLAGS := --scratch-path .build-unit $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
+UNIT_FLAGS := $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
     -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
     -gline-tables-only -index-ignore-system-modules -Xfrontend -disable-llvm-verify)
 
@@ -61,7 +61,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
-        test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim clean
+        test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
 
 help:
 	@echo 'Run:'
@@ -98,6 +98,7 @@ help:
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
 	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
+	@echo '  make races           run the threaded unit tests and real clusters under ThreadSanitizer'
 	@echo '  make test-arm64      on amd64, test the arm64 build under qemu-user; its parts are'
 	@echo '                       arm64-cluster, arm64-conformance, arm64-unit and arm64-sim'
 	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
@@ -174,7 +175,7 @@ unit: unit-build
 	@$(MAKE) --no-print-directory unit-run
 
 unit-build: setup lint
-	MARTLET_UNIT=1 swift build --build-tests $(UNIT_FLAGS)
+	MARTLET_UNIT=1 swift build --build-tests --scratch-path .build-unit $(UNIT_FLAGS)
 
 # Runs the test binary directly, because `swift test` would need the build flags again.
 unit-run:
@@ -279,6 +280,11 @@ testbed-seeds: testbed
 # Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
 fuzz: setup
 	Fuzz/run.sh $(SECONDS_PER_TARGET)
+
+races: setup
+	Tests/Races/run.sh build $(UNIT_FLAGS)
+	Tests/Races/run.sh unit
+	Tests/Races/run.sh conformance
 
 # A release build with testable imports and the switches for planted bugs.
 sim-build: setup

@@ -287,7 +287,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 // `make unit` optimises what its tests spend their time in, above all the simulated members and the disk that fails.
 // The other modules would take longer to build than they save. A package with such flags can't be a dependency, so they
 // are not above.
-if Context.environment["MARTLET_UNIT"] != nil {
+if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     let busy = [
         "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
         "Simulation", "TestSupport", "Formatting",
@@ -305,4 +305,15 @@ if Context.environment["MARTLET_UNIT"] == "core" {
     ]
     package.products = []
     package.targets.removeAll { !kept.contains($0.name) }
+}
+
+// `make races` leaves out the programs and tests that have only one thread.
+if Context.environment["MARTLET_UNIT"] == "races" {
+    let omitted = [
+        "Simulation", "SimulationCommand", "SimulationShared", "SimulationTests", "martlet-sim",
+        "lock-example", "Lab", "LabTests", "martlet-lab", "martlet-testbed", "RaftTests",
+        "FuzzTests", "TidyTests",
+    ]
+    package.products = []
+    package.targets.removeAll { omitted.contains($0.name) }
 }
