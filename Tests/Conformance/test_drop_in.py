@@ -129,10 +129,12 @@ def test_a_cluster_whose_members_advertise_other_spellings_restarts() -> None:
         # The other spelling must not make a member count as a copy, which would ignore a reachable majority.
         forced, paused, _ = cluster.members
         with socket.create_server((paused.host, paused.peer_port)):
-            forced.flags.append("--force-new-cluster")
-            forced.start(wait=False)
-            wait_until(lambda: "a majority can be reached" in forced.log(), "the member waits for the majority")
-            forced.kill()
+            # A label of 64 characters fails to resolve without a query.
+            for url in forced.peer_url, forced.peer_url.replace(forced.host, "x" * 64):
+                forced.flags += ["--force-new-cluster", f"--initial-advertise-peer-urls={url}"]
+                forced.start(wait=False)
+                wait_until(lambda: "a majority can be reached" in forced.log(), "the member waits for the majority")
+                forced.kill()
 
 
 def test_a_certificate_of_no_user_passes_the_health_check(certificates: Certificates) -> None:

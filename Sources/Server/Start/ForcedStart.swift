@@ -131,12 +131,23 @@ final class ForcedStart: Sendable {
         }
     }
 
-    /// Whether an advertised URL may be another spelling of a listed one; a false match only makes a copy wait.
+    /// Whether an advertised URL may be another spelling of a listed one; true in doubt, which only makes a copy wait.
     private func mayBeListed(as ownID: MemberID, in members: [MemberRow]) -> Bool {
         let listed = members.filter { $0.member == ownID }.flatMap(\.peerURLs)
             .compactMap(EndpointURL.init(valid:))
-        return advertisedURLs.spelled(as: listed, lookup: SystemResolver().hostLookup())
-            .contains(where: listed.contains)
+        do throws(LookupError) {
+            for own in advertisedURLs {
+                for url in listed where url.port == own.port {
+                    let addresses = Set(try SystemResolver().addresses(own.host))
+                    if !addresses.isDisjoint(with: try SystemResolver().addresses(url.host)) {
+                        return true
+                    }
+                }
+            }
+            return false
+        } catch {
+            return true
+        }
     }
 
     /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
