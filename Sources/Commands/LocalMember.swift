@@ -46,20 +46,18 @@ struct LocalMember {
 
     /// The member of martlet.service or etcd.service, from the same environment files that systemd reads.
     private static var ofService: LocalMember? {
-        guard
-            var own = read(
-                ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet",
-                as: "martlet")
-        else {
-            return read(["/etc/default/etcd"], in: "/", as: "etcd")
-        }
+        var own = read(
+            ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet", as: "martlet")
+        let isConfigured = own.ifConfigured != nil
         own.environment.merge(["ETCD_DATA_DIR": "/var/lib/martlet/default"]) { given, _ in given }
-        return own
+        if isConfigured { return own }
+        let etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
+        // A syntax error may hide all settings, and `martlet check` must then report it.
+        return etcd.ifConfigured
+            ?? [own, etcd].first { $0.service?.files.flatMap(ServiceCheck.syntaxErrors) != [] }
     }
 
-    private static func read(_ files: [String], in directory: String, as user: String)
-        -> LocalMember?
-    {
+    private static func read(_ files: [String], in directory: String, as user: String) -> Self {
         var variables: [String: String] = [:]
         var (readable, sources): ([String], [String]) = ([], [])
         for file in files where InputFile.isFile(file) {
@@ -72,11 +70,9 @@ struct LocalMember {
                 Console.warn("martlet: not using \(error)")
             }
         }
-        let member = LocalMember(
+        return LocalMember(
             source: (sources.isEmpty ? readable : sources).joined(separator: " and "),
             environment: variables, directory: directory, service: (user, readable))
-        // A syntax error may hide all settings, and `martlet check` must then report it.
-        return readable.flatMap(ServiceCheck.syntaxErrors).isEmpty ? member.ifConfigured : member
     }
 
     /// Nil unless a variable sets a real flag; Kubernetes, for example, sets ETCD_SERVICE_HOST in unrelated pods.

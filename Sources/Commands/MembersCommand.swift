@@ -97,7 +97,7 @@ enum MembersCommand {
                 }
             case .wait(let reason), .noQuorum(let reason): reportWaiting(reason, &lastReason)
             }
-            // A probe writes nothing, and a longer pause would delay the new cluster.
+            // A longer pause would delay the new cluster.
             try client.pause(step, milliseconds: 150)
         }
     }

@@ -41,8 +41,14 @@ enum EnvironmentFile {
         }
         let all = Statement.all(in: text)
         var errors = all.compactMap { $0.mistake }.map { "\(file): \($0)" }
+        for (list, next) in zip(all, all.dropFirst()) where list.isSetting && !next.isSetting {
+            guard list.value.trimmed.last == "," || next.key.first == "," else { continue }
+            errors.append(
+                "\(file): the list in \(list.label) continues only after a final backslash")
+        }
         for (comment, next) in zip(all, all.dropFirst()) where next.source != nil {
-            guard Statement.isComment(comment.key.unicodeScalars), comment.key.last == "\\",
+            guard Statement.isComment(comment.key.unicodeScalars),
+                comment.key.reversed().prefix(while: { $0 == "\\" }).count % 2 == 1,
                 text.unicodeScalars[comment.key.endIndex..<next.key.startIndex]
                     .count(where: Statement.isLineEnd) == 1
             else { continue }
@@ -83,8 +89,10 @@ extension EnvironmentStatement {
     /// The name for messages: without an equals sign, the rest of the key may be a secret.
     fileprivate var label: Substring { name.prefix { $0 == "_" || $0.isLetter || $0.isNumber } }
 
+    fileprivate var isSetting: Bool { name.hasPrefix("ETCD_") || name.hasPrefix("AWS_") }
+
     fileprivate var isIgnoredSetting: Bool {
-        label.hasPrefix("ETCD_") && label == name
+        isSetting && source != nil && label == name
             && !key.unicodeScalars.filter { !Self.isBlank($0) }.elementsEqual(name.unicodeScalars)
     }
 
@@ -99,8 +107,7 @@ extension EnvironmentStatement {
     }
 
     fileprivate var mistake: String? {
-        let isSetting = name.hasPrefix("ETCD_")
-        if isSetting, source == nil || label != name { return "\(label) has no =" }
+        if isSetting, source == nil || label != name { return "\(label) has no = after it" }
         guard let source else { return nil }
         if (key + source).unicodeScalars.contains("\u{fffd}") {
             return "\(label) is not UTF-8, so systemd ignores the whole file"
@@ -120,6 +127,7 @@ extension EnvironmentStatement {
                 "systemd reads the # comment after \(label) as part of the value: move it to its own line"
         }
         if quoted != nil, !unquoted.isEmpty { return "text follows the closing quote of \(label)" }
+        if unquoted.contains(" ETCD_") { return "\(label) shares its line with another setting" }
         let isPadded = [value.first, value.last].contains { $0?.isWhitespace == true && $0 != " " }
         return isPadded ? "\(label) begins or ends with a line break, tab or no-break space" : nil
     }

@@ -57,6 +57,8 @@ import Testing
         ),
         ("a backslash joins", ["ETCD_A=a \\\nETCD_B=b", "ETCD_A=a,\\\n# b,\\\nc"]),
         ("after a CR", ["ETCD_A=a\\\r\nb", "ETCD_A=\"a\\\r\nb\"", "ETCD_A='a\r\nb'\r\n"]),
+        ("a final backslash", ["ETCD_A=a,\\ \nb", "ETCD_A=a=1,\nb=2", "ETCD_A=a\n,b"]),
+        ("shares its line", ["ETCD_A=a ETCD_B=b"]), ("from AWS_KEY", ["export AWS_KEY=secret"]),
         ("typographic quotes", ["ETCD_A=“secret”"]),
         ("text follows the closing quote", [#"ETCD_A="a" ; comment"#]),
         ("before 254 ignores ETCD_A", ["# old \\\nETCD_A=1"]),
