@@ -43,8 +43,7 @@ enum EnvironmentFile {
         var errors = all.compactMap { $0.mistake }.map { "\(file): \($0)" }
         for (list, next) in zip(all, all.dropFirst()) where list.isSetting && !next.isSetting {
             guard list.value.trimmed.last == "," || next.key.first == "," else { continue }
-            errors.append(
-                "\(file): the list in \(list.label) continues only after a final backslash")
+            errors.append("\(file): \(list.label) continues only after a final backslash")
         }
         for (comment, next) in zip(all, all.dropFirst()) where next.source != nil {
             guard Statement.isComment(comment.key.unicodeScalars),
@@ -98,10 +97,8 @@ extension EnvironmentStatement {
 
     /// Whether a quote or a backslash takes in lines that were probably not meant as part of the value.
     fileprivate var swallowsLines: Bool {
-        let continued = (source ?? "").split(
-            omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        return hasOpenQuote
-            || continued.dropFirst().contains {
+        hasOpenQuote
+            || (source ?? "").drop { !$0.isNewline }.split(whereSeparator: \.isNewline).contains {
                 Self.isComment($0.unicodeScalars) || $0.contains("ETCD_") || $0.contains("AWS_")
             }
     }
@@ -123,11 +120,10 @@ extension EnvironmentStatement {
         if "“”„‘’".contains(unquoted.first ?? " ") { return "\(label) has typographic quotes" }
         guard isSetting else { return nil }
         if EnvironmentFile.hasComment(" " + unquoted) {
-            return
-                "systemd reads the # comment after \(label) as part of the value: move it to its own line"
+            return "systemd reads the # comment after \(label) as part of the value: move it above"
         }
         if quoted != nil, !unquoted.isEmpty { return "text follows the closing quote of \(label)" }
-        if unquoted.contains(" ETCD_") { return "\(label) shares its line with another setting" }
+        if unquoted.contains(" ETCD_") { return "\(label) shares its line with a setting" }
         let isPadded = [value.first, value.last].contains { $0?.isWhitespace == true && $0 != " " }
         return isPadded ? "\(label) begins or ends with a line break, tab or no-break space" : nil
     }

@@ -135,13 +135,12 @@ final class ForcedStart: Sendable {
     private func mayBeListed(as ownID: MemberID, in members: [MemberRow]) -> Bool {
         let listed = members.filter { $0.member == ownID }.flatMap(\.peerURLs)
             .compactMap(EndpointURL.init(valid:))
+        let names = SystemResolver()
         do throws(LookupError) {
             for own in advertisedURLs {
                 for url in listed where url.port == own.port {
-                    let addresses = Set(try SystemResolver().addresses(own.host))
-                    if !addresses.isDisjoint(with: try SystemResolver().addresses(url.host)) {
-                        return true
-                    }
+                    let addresses = Set(try names.addresses(own.host))
+                    if !addresses.isDisjoint(with: try names.addresses(url.host)) { return true }
                 }
             }
             return false
