@@ -44,13 +44,13 @@ extension Diagnosis {
         let quota = report.quotaBytes > 0 ? " of \(Units.size(report.quotaBytes))" : ""
         let left = report.certificateExpiry.map { -report.age(of: $0) }
         let backupAge = max(2, report.age(of: report.lastBackup).rounded())
+        let lag = survey.lag(of: member).map { "\($0)" } ?? "-"
+        let expiry = left.map { $0 > 0 ? "in \(Units.duration(seconds: $0))" : "expired" } ?? "-"
         return start + [
-            survey.lag(of: member).map { "\($0)" } ?? "-", report.release,
-            Units.size(report.quotaUse) + quota,
+            lag, report.release, "\(Units.size(report.quotaUse))\(quota)",
             latency(report.fsyncMicroseconds), latency(report.roundTripMicroseconds),
             report.alarms.isEmpty ? "-" : report.alarms.joined(separator: ","),
-            report.lastBackup > 0 ? "\(Units.duration(seconds: backupAge)) ago" : "-",
-            left.map { $0 > 0 ? "in \(Units.duration(seconds: $0))" : "expired" } ?? "-",
+            report.lastBackup > 0 ? "\(Units.duration(seconds: backupAge)) ago" : "-", expiry,
         ]
     }
 
