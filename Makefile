@@ -370,7 +370,7 @@ arm64-unit:
 	Tests/arm64.sh unit
 
 arm64-sim: sim-build
-	$(CROSS_BUILD) .build-arm64-sim $(SIM_FLAGS) --product martlet-sim
+	$(CROSS_BUILD) .build-arm64-sim $(SIM_FLAGS) -debug-info-format none --product martlet-sim
 	Tests/arm64.sh sim
 
 # Creates Debian root file systems, which takes minutes and needs root.
