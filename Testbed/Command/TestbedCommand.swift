@@ -36,7 +36,7 @@ enum TestbedCommand {
         guard let wanted else {
             for (name, text) in builtInScenarios {
                 let padding = String(repeating: " ", count: 15 - name.count)
-                System.printLine(name + padding + text.prefix { !$0.isNewline }.dropFirst(2))
+                System.printLine("\(name)\(padding)\(text.prefix { !$0.isNewline }.dropFirst(2))")
             }
             return
         }
