@@ -46,9 +46,10 @@ struct MessageBytesTests {
     @Test("message: fields of a later version are passed over, whatever their width")
     func laterFields() {
         let message = Self.message(.heartbeat(commit: LogIndex(7), round: ReadRound(8)))
-        let more: [UInt8] =
-            [14 << 3, 0x81, 0x01] + [15 << 3 | 2, 3, 1, 2, 3]
-            + [13 << 3 | 1, 1, 2, 3, 4, 5, 6, 7, 8] + [12 << 3 | 5, 1, 2, 3, 4]
+        var more: [UInt8] = [14 << 3, 0x81, 0x01]
+        more += [15 << 3 | 2, 3, 1, 2, 3]
+        more += [13 << 3 | 1, 1, 2, 3, 4, 5, 6, 7, 8]
+        more += [12 << 3 | 5, 1, 2, 3, 4]
         #expect(Message(encoded: more + message.encoded + more) == message)
     }
 
