@@ -5,6 +5,7 @@ import Glibc
 import Synchronization
 
 enum Counter {
+    /// Guarded by `lock`, or by `isTaken` in the faulty variant.
     nonisolated(unsafe) static var values = [0]
     static let lock = Mutex(())
     static let isTaken = Atomic(false)

@@ -77,6 +77,7 @@ import Testing
         "Tests/StorageTests/WAL/WALWriterTests.swift",
         "Tests/Support/FaultyDisk.swift",
         "Tests/Support/FaultyFile.swift",
+        "Tests/Races/Probe.swift",
     ]
 
     @Test("tree: every source file keeps every rule")
