@@ -48,13 +48,17 @@ struct LocalMember {
     private static var ofService: LocalMember? {
         var own = read(
             ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet", as: "martlet")
-        let isConfigured = own.ifConfigured != nil
+        let (isConfigured, wasEdited) = (own.ifConfigured != nil, own.hasAttemptedSettings)
         own.environment.merge(["ETCD_DATA_DIR": "/var/lib/martlet/default"]) { given, _ in given }
         if isConfigured { return own }
         let etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
-        // A syntax error may hide all settings, and `martlet check` must then report it.
-        return etcd.ifConfigured
-            ?? [own, etcd].first { $0.service?.files.flatMap(ServiceCheck.syntaxErrors) != [] }
+        return etcd.ifConfigured ?? (wasEdited ? own : etcd.hasAttemptedSettings ? etcd : nil)
+    }
+
+    /// A typo or a syntax error may hide all of a service's settings, and `martlet check` must then report it.
+    private var hasAttemptedSettings: Bool {
+        environment.keys.contains { $0.hasPrefix("ETCD_") }
+            || service?.files.flatMap(ServiceCheck.syntaxErrors) != []
     }
 
     private static func read(_ files: [String], in directory: String, as user: String) -> Self {

@@ -152,6 +152,8 @@ def test_check_sees_a_service_as_systemd_does(machines):
         (etc / "martlet/martlet.env").write_text(text)
         done = machines.run(0, "check")
         assert done.returncode == 1 and f"error: {error}" in done.stdout, done
+    (etc / "martlet/martlet.env").write_text("ETCD_DATADIR=/x\n")
+    assert "unknown variable ETCD_DATADIR" in machines.run(0, "check").stdout
 
 
 def test_renewing_keeps_what_the_operator_added(tmp_path):

@@ -105,6 +105,9 @@ extension EnvironmentStatement {
 
     fileprivate var mistake: String? {
         if isSetting, source == nil || label != name { return "\(label) has no = after it" }
+        if let flag = FlagTable.all.first(where: { $0.name == name.trimmingPrefix("--") }) {
+            return "\(name) is a flag: write \(Flag.variable(flag.name))"
+        }
         guard let source else { return nil }
         if (key + source).unicodeScalars.contains("\u{fffd}") {
             return "\(label) is not UTF-8, so systemd ignores the whole file"
@@ -124,6 +127,9 @@ extension EnvironmentStatement {
         }
         if quoted != nil, !unquoted.isEmpty { return "text follows the closing quote of \(label)" }
         if unquoted.contains(" ETCD_") { return "\(label) shares its line with a setting" }
+        if value.contains("${") || value.contains("$("), source.trimmed.first != "'" {
+            return "systemd does not expand the $ in \(label): write the value, in single quotes"
+        }
         let isPadded = [value.first, value.last].contains { $0?.isWhitespace == true && $0 != " " }
         return isPadded ? "\(label) begins or ends with a line break, tab or no-break space" : nil
     }

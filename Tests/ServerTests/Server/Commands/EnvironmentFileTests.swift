@@ -59,6 +59,8 @@ import Testing
         ("after a CR", ["ETCD_A=a\\\r\nb", "ETCD_A=\"a\\\r\nb\"", "ETCD_A='a\r\nb'\r\n"]),
         ("a final backslash", ["ETCD_A=a,\\ \nb", "ETCD_A=a=1,\nb=2", "ETCD_A=a\n,b"]),
         ("shares its line", ["ETCD_A=a ETCD_B=b"]), ("from AWS_KEY", ["export AWS_KEY=secret"]),
+        ("write ETCD_DATA_DIR", ["--data-dir=secret", "data-dir=/x"]),
+        ("does not expand", ["ETCD_A=$(hostname)", #"ETCD_A="/x/${ETCD_NAME}""#]),
         ("typographic quotes", ["ETCD_A=“secret”"]),
         ("text follows the closing quote", [#"ETCD_A="a" ; comment"#]),
         ("before 254 ignores ETCD_A", ["# old \\\nETCD_A=1"]),
