@@ -225,6 +225,28 @@ struct PeerNamesTests {
         try one.stop()
     }
 
+    @Test("link: a member that is known to be up is looked up without backoff")
+    func knownUp() throws {
+        var limits = PeerLimits()
+        limits.backoffMaxNanoseconds = 3_600_000_000_000
+        limits.lookupNanoseconds = limits.backoffMaxNanoseconds
+        limits.startingBackoffMaxNanoseconds = limits.backoffMinNanoseconds
+        let one = try PeerTestMember(1, limits: limits)
+        let lookups = Mutex(0)
+        one.settings.resolver = PeerResolver(authority: { _ in
+            lookups.withLock { $0 += 1 }
+            return []
+        })
+        let link = one.link(to: 2, [PeerURL(isTLS: false, host: "pod.example", port: 1)])
+        #expect(eventually { lookups.withLock { $0 >= 2 } })
+
+        link.dialNow()
+
+        // With exponential backoff, this many attempts would take hours.
+        #expect(eventually { lookups.withLock { $0 >= 30 } })
+        try one.stop()
+    }
+
     @Test("dial: whoever starts an attempt is told nothing before the call returns")
     func neverAtOnce() throws {
         let one = try PeerTestMember(1)

@@ -88,6 +88,8 @@ final class PeerNetwork: @unchecked Sendable {
         limits.queueBytesMax.forward = min(
             limits.queueBytesMax.forward, budget.queuedResponseBytes / 2)
         limits.queueBytesMax.log = min(limits.queueBytesMax.log, 4 * budget.queuedResponseBytes)
+        // A deleted pod's address drops packets, so look the name up again after one retransmission.
+        if ServiceEndpoints.current != nil { limits.connectNanoseconds = 1_500_000_000 }
         self.limits = limits
         queuedResponseBytes = budget.queuedResponseBytes
         self.callers = callers

@@ -64,7 +64,7 @@ struct PeerDial: Sendable {
         to addresses: [SocketAddress], on loop: any EventLoop, _ settings: PeerSettings
     ) {
         let bootstrap = ClientBootstrap(group: loop)
-            .connectTimeout(.nanoseconds(settings.limits.handshakeNanoseconds))
+            .connectTimeout(.nanoseconds(settings.limits.connectNanoseconds))
             .channelOption(.writeBufferWaterMark, value: PeerSockets.waterMark)
             .channelOption(.recvAllocator, value: PeerSockets.readAllocator)
         let connected =
@@ -115,7 +115,7 @@ struct PeerDial: Sendable {
         switch error {
         case PeerResolverError.unknown:
             "\(url.host) has no address: is the name right, and does DNS know it?"
-        case PeerResolverError.unassigned: "no route to \(url.host): its pod is not running"
+        case PeerResolverError.unassigned: "no route to \(url.host): the Service lacks that pod"
         case PeerResolverError.timedOut:
             "DNS does not respond for \(url.host): are its name servers up?"
         case ChannelError.connectTimeout: "connection timed out: is the host up and the port open?"

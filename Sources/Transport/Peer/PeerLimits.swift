@@ -1,11 +1,13 @@
 // PeerLimits.swift: the limits of peer connections, each with its reason.
 // Belongs here: numbers. Never here: the code that enforces them.
 
-public import Calls
+package import Calls
 
 /// The limits of peer connections.
 public struct PeerLimits: Sendable {
-    /// The timeout for the TCP connect, and separately for TLS and the hello together.
+    /// The timeout for the TCP connect.
+    public var connectNanoseconds: Int64 = 5_000_000_000
+    /// The timeout for TLS and the hello together.
     public var handshakeNanoseconds: Int64 = 5_000_000_000
     /// The timeout for resolving a name that has no cached addresses, not included in the connect timeout.
     ///
@@ -20,10 +22,10 @@ public struct PeerLimits: Sendable {
     /// Counting timer ticks instead of elapsed time keeps a local stall from being blamed on the peer.
     public var missedPingsMax = 3
     /// The maximum frame size: a log batch, a forwarded request, snapshot pages, or a bootstrap response.
-    public var frameBytesMax = PerChannel(
+    package var frameBytesMax = PerChannel(
         log: 20 << 20, forward: 20 << 20, snapshot: 2 << 20, bootstrap: 1 << 20)
     /// Bytes queued on one connection above which further frames are refused.
-    public var queueBytesMax = PerChannel(
+    package var queueBytesMax = PerChannel(
         log: 64 << 20, forward: 32 << 20, snapshot: 4 << 20, bootstrap: 4 << 20)
     /// The maximum pending handshakes per listener; beyond it, the oldest is closed.
     public var pendingHandshakesMax = 64
@@ -56,26 +58,13 @@ public struct PeerLimits: Sendable {
     public init() {}
 
     /// One number for each channel.
-    public struct PerChannel: Sendable {
-        /// For ``PeerChannel/log``.
-        public var log: Int
-        /// For ``PeerChannel/forward``.
-        public var forward: Int
-        /// For ``PeerChannel/snapshot``.
-        public var snapshot: Int
-        /// For ``PeerChannel/bootstrap``.
-        public var bootstrap: Int
+    package struct PerChannel: Sendable {
+        package var log: Int
+        package var forward: Int
+        package var snapshot: Int
+        package var bootstrap: Int
 
-        /// Sets all numbers.
-        public init(log: Int, forward: Int, snapshot: Int, bootstrap: Int) {
-            self.log = log
-            self.forward = forward
-            self.snapshot = snapshot
-            self.bootstrap = bootstrap
-        }
-
-        /// The number of a channel.
-        public subscript(channel: PeerChannel) -> Int {
+        package subscript(channel: PeerChannel) -> Int {
             switch channel {
             case .log: log
             case .forward: forward

@@ -25,6 +25,8 @@ public final class PeerLink: Sendable {
         var failure: PeerError?
         var connection: PeerConnection?
         var openedNanoseconds: Int64 = 0
+        /// Retries are fast until this time, because the member is up and its name may soon have a new address.
+        var urgentUntil: Int64 = 0
         let failures: PeerFailureThrottle
     }
 
@@ -71,8 +73,7 @@ public final class PeerLink: Sendable {
     public func stop() {
         onLoop {
             self.state.value.isStopped = true
-            self.state.value.retry?.cancel()
-            self.state.value.retry = nil
+            self.state.value.retry.take()?.cancel()
             let addresses = self.state.value.addresses
             addresses?.fail(CancellationError())
             self.connection?.close()
@@ -104,8 +105,7 @@ public final class PeerLink: Sendable {
             self.state.value.urls = urls
             self.state.value.nextURL = 0
             guard self.state.value.isStarted, self.connection == nil else { return }
-            self.state.value.retry?.cancel()
-            self.state.value.retry = nil
+            self.state.value.retry.take()?.cancel()
             self.state.value.backoff.reset()
             self.dial()
         }
@@ -116,13 +116,12 @@ public final class PeerLink: Sendable {
     /// This does not reset the backoff, or skip the delay after an established connection closes: two members that
     /// close each other's connections would otherwise redial in a tight loop.
     public func dialNow() {
-        onLoop {
-            guard self.state.value.failure != nil, let retry = self.state.value.retry else {
-                return
-            }
+        onLoop { [self] in
+            guard state.value.failure != nil else { return }
+            state.value.urgentUntil = now + settings.limits.lookupNanoseconds
+            guard let retry = state.value.retry.take() else { return }
             retry.cancel()
-            self.state.value.retry = nil
-            self.dial()
+            dial()
         }
     }
 
@@ -166,7 +165,8 @@ public final class PeerLink: Sendable {
                 .dialFailed(member: member, channel: channel, error, count: count))
         }
         let limits = settings.limits
-        let isUrgent = channel == .log && error.isPeerStarting
+        let isKnownUp = now < state.value.urgentUntil && !error.isPersistent
+        let isUrgent = channel == .log && (error.isPeerStarting || isKnownUp)
         let shortest = max(limits.backoffMinNanoseconds, limits.startingBackoffMaxNanoseconds)
         wait(isPersistent: error.isPersistent, atMost: isUrgent ? shortest : .max)
     }
