@@ -32,8 +32,7 @@ enum CheckCommand {
             directory: nil)
         let member = flags.sharedArguments.isEmpty ? LocalMember.find() ?? given : given
         let syntaxErrors =
-            member.service?.files.flatMap(ServiceCheck.syntaxErrors)
-            ?? EnvironmentFile.errors(inValuesOf: member.environment)
+            member.service?.errors ?? EnvironmentFile.errors(inValuesOf: member.environment)
         let loaded: (configuration: Configuration, warnings: [String])
         do throws(ConfigurationError) {
             loaded = try member.load()

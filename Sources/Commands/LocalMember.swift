@@ -17,8 +17,8 @@ struct LocalMember {
     var environment: [String: String]
     /// The base of relative paths; nil for the current directory.
     let directory: String?
-    /// For a packaged systemd service: its user and its environment files.
-    var service: (user: String, files: [String])?
+    /// For a packaged systemd service: its user, and the syntax errors of its environment files.
+    var service: (user: String, errors: [String])?
 
     /// The member that this process's environment configures, if any.
     static var inEnvironment: LocalMember? {
@@ -57,16 +57,17 @@ struct LocalMember {
 
     /// A typo or a syntax error may hide all of a service's settings, and `martlet check` must then report it.
     private var hasAttemptedSettings: Bool {
-        environment.keys.contains { $0.hasPrefix("ETCD_") }
-            || service?.files.flatMap(ServiceCheck.syntaxErrors) != []
+        environment.keys.contains { $0.hasPrefix("ETCD_") } || service?.errors != []
     }
 
     private static func read(_ files: [String], in directory: String, as user: String) -> Self {
         var variables: [String: String] = [:]
-        var (readable, sources): ([String], [String]) = ([], [])
+        var (readable, sources, errors): ([String], [String], [String]) = ([], [], [])
         for file in files where InputFile.isFile(file) {
             do throws(ConfigurationError) {
-                let found = EnvironmentFile.variables(in: try EnvironmentFile.text(at: file))
+                let contents = try EnvironmentFile.read(file)
+                let found = EnvironmentFile.variables(in: contents.text)
+                errors += contents.errors
                 variables.merge(found) { $1 }
                 readable.append(file)
                 if !found.isEmpty { sources.append(file) }
@@ -76,7 +77,7 @@ struct LocalMember {
         }
         return LocalMember(
             source: (sources.isEmpty ? readable : sources).joined(separator: " and "),
-            environment: variables, directory: directory, service: (user, readable))
+            environment: variables, directory: directory, service: (user, errors))
     }
 
     /// Nil unless a variable sets a real flag; Kubernetes, for example, sets ETCD_SERVICE_HOST in unrelated pods.

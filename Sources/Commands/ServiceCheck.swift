@@ -1,4 +1,4 @@
-// ServiceCheck.swift: the part of `martlet check` for a packaged service: its environment files, user and host.
+// ServiceCheck.swift: the part of `martlet check` for a packaged service: its user and its host.
 // Belongs here: problems that loading the settings as root would miss. Never here: settings (CheckCommand.swift).
 
 internal import Etcd
@@ -51,15 +51,6 @@ struct ServiceCheck {
             }
         }
         checkDirectories()
-    }
-
-    static func syntaxErrors(of file: String) -> [String] {
-        do throws(ConfigurationError) {
-            let bytes = try ConfigurationFile.readBytes(file)
-            return EnvironmentFile.errors(in: String(decoding: bytes, as: UTF8.self), of: file)
-        } catch {
-            return ["\(error)"]
-        }
     }
 
     private mutating func checkDirectories() {

@@ -7,13 +7,12 @@ internal import Settings
 enum EnvironmentFile {
     private typealias Statement = EnvironmentStatement
 
-    /// The text of a file, with Unix line ends and without a byte-order mark.
-    static func text(at path: String) throws(ConfigurationError) -> String {
-        let text = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
-        return String(
-            text.trimmingPrefix("\u{feff}").map {
-                $0 == "\r\n" || $0 == "\r" ? "\n" : $0
-            })
+    /// The text of a file, with Unix line ends and without a byte-order mark, and the errors of the file as it is.
+    static func read(_ path: String) throws(ConfigurationError) -> (text: String, errors: [String])
+    {
+        let raw = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
+        let text = raw.trimmingPrefix("\u{feff}").map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 }
+        return (String(text), errors(in: raw, of: path))
     }
 
     /// Parses the variables; the last assignment of a name wins.
@@ -22,14 +21,14 @@ enum EnvironmentFile {
         return Dictionary(assignments.map { ($0.name, $0.value) }) { $1 }
     }
 
-    /// Returns `text` with every assignment of `name` set to `value`.
-    static func setting(_ name: String, to value: String, in text: String) -> String {
+    /// Returns `text` with every assignment of `name` set to `value`; nil if it is unclear where one of them ends.
+    static func setting(_ name: String, to value: String, in text: String) -> String? {
         var (result, rest) = ("", text[...])
         for statement in Statement.all(in: text) where statement.name == name {
             guard let source = statement.source else { continue }
-            let replaced = statement.swallowsLines ? source.prefix { !$0.isNewline } : source
+            if statement.swallowsLines { return nil }
             result += rest[..<source.startIndex] + value
-            rest = rest[replaced.endIndex...]
+            rest = rest[source.endIndex...]
         }
         return result + rest
     }
@@ -41,7 +40,9 @@ enum EnvironmentFile {
         }
         let all = Statement.all(in: text)
         var errors = all.compactMap { $0.mistake }.map { "\(file): \($0)" }
-        for (list, next) in zip(all, all.dropFirst()) where list.isSetting && !next.isSetting {
+        let active = all.filter { !Statement.isComment($0.key.unicodeScalars) }
+        for (list, next) in zip(active, active.dropFirst()) where list.isSetting && !next.isSetting
+        {
             guard list.value.trimmed.last == "," || next.key.first == "," else { continue }
             errors.append("\(file): \(list.label) continues only after a final backslash")
         }
@@ -97,13 +98,17 @@ extension EnvironmentStatement {
 
     /// Whether a quote or a backslash takes in lines that were probably not meant as part of the value.
     fileprivate var swallowsLines: Bool {
-        hasOpenQuote
-            || (source ?? "").drop { !$0.isNewline }.split(whereSeparator: \.isNewline).contains {
-                Self.isComment($0.unicodeScalars) || $0.contains("ETCD_") || $0.contains("AWS_")
-            }
+        if hasOpenQuote { return true }
+        let mayAssign = !isSetting || name.hasSuffix("_CLUSTER") || name.hasSuffix("_MEMBERS")
+        return (source ?? "").drop { !$0.isNewline }.split(whereSeparator: \.isNewline).contains {
+            Self.isComment($0.unicodeScalars) || $0.contains("ETCD_") || $0.contains("AWS_")
+                || (!mayAssign && $0.drop { !$0.isLowercase && $0 != "=" }.first == "=")
+        }
     }
 
     fileprivate var mistake: String? {
+        let name = name
+        if source == nil, label == name, key.hasPrefix("export") { return nil }
         if isSetting, source == nil || label != name { return "\(label) has no = after it" }
         if let flag = FlagTable.all.first(where: { $0.name == name.trimmingPrefix("--") }) {
             return "\(name) is a flag: write \(Flag.variable(flag.name))"
@@ -138,8 +143,7 @@ extension EnvironmentStatement {
 extension StringProtocol {
     /// The string without leading and trailing whitespace or byte-order marks.
     var trimmed: SubSequence {
-        let isBlank = { (character: Character) in character.isWhitespace || character == "\u{feff}"
-        }
+        let isBlank: (Character) -> Bool = { $0.isWhitespace || $0 == "\u{feff}" }
         let start = drop(while: isBlank)
         return start.lastIndex { !isBlank($0) }.map { start[...$0] } ?? start
     }

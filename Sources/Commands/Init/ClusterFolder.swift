@@ -126,7 +126,7 @@ struct ClusterFolder {
     }
 
     private func text(_ file: String) throws(CommandError) -> String {
-        try refusingOnError { try EnvironmentFile.text(at: "\(path)/\(file)") }
+        try refusingOnError { try EnvironmentFile.read("\(path)/\(file)").text }
     }
 
     // MARK: writing
@@ -211,7 +211,10 @@ struct ClusterFolder {
                 )
             guard InputFile.isFile("\(path)/\(file)") else { continue }
             let former = try text(file)
-            let updated = EnvironmentFile.setting(variable, to: value, in: former)
+            guard let updated = EnvironmentFile.setting(variable, to: value, in: former) else {
+                Console.warn("martlet: \(variable) in \(file) is malformed: set it to \(value)")
+                continue
+            }
             let lists = [former, updated].map {
                 MemberSeeds.words(of: EnvironmentFile.variables(in: $0)[variable] ?? "")
             }

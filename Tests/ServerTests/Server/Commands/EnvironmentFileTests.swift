@@ -33,6 +33,8 @@ import Testing
         ("ETCD_A=\"f\\\ng\"\n", "fg"), ("ETCD_A=d\\\n\nETCD_B=e\n", "d"),
         (#"ETCD_A=a\-b"#, "a-b"), ("ETCD_A=a\\\\\nETCD_B=b", "a\\"),
         ("\u{feff}# C:\\\r\n ; D:\\\r\nETCD_A='1'\r\n", "1"), ("# caf\u{fffd}\nETCD_A=1", "1"),
+        ("ETCD_A=a,\n# comment\nETCD_B=b", "a,"), ("ETCD_A=1\nexport ETCD_A", "1"),
+        ("ETCD_INITIAL_CLUSTER=N1=x,\\\nN2=y\nETCD_A=jwt,\\\nttl=1m", "jwt,ttl=1m"),
     ])
     func aValidFileHasNoErrors(text: String, value: String) {
         #expect(EnvironmentFile.variables(in: text)["ETCD_A"] == value)
@@ -56,6 +58,7 @@ import Testing
             ]
         ),
         ("a backslash joins", ["ETCD_A=a \\\nETCD_B=b", "ETCD_A=a,\\\n# b,\\\nc"]),
+        ("a backslash joins", ["ETCD_A=/x\\\nGOGC=50"]), ("a final", ["ETCD_A=a,\n# b,\nc"]),
         ("after a CR", ["ETCD_A=a\\\r\nb", "ETCD_A=\"a\\\r\nb\"", "ETCD_A='a\r\nb'\r\n"]),
         ("a final backslash", ["ETCD_A=a,\\ \nb", "ETCD_A=a=1,\nb=2", "ETCD_A=a\n,b"]),
         ("shares its line", ["ETCD_A=a ETCD_B=b"]), ("from AWS_KEY", ["export AWS_KEY=secret"]),
@@ -94,6 +97,7 @@ import Testing
             EnvironmentFile.setting("A", to: "2", in: "#A=0\n\nexport A=1\nAB=1\n")
                 == "#A=0\n\nexport A=2\nAB=1\n")
         #expect(EnvironmentFile.setting("A", to: "3", in: "A='1,\n2'\nB=1\n") == "A=3\nB=1\n")
-        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1\nB=1\n") == "A=3\nB=1\n")
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1\nB=1\n") == nil)
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1,\n# two\n2'\n") == nil)
     }
 }
