@@ -92,7 +92,7 @@ final class ForcedStart: Sendable {
                 } else if let reached = reachableMajority(members, ownID) {
                     // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
-                    (polls, hasWarned) = (0, !reached.isEmpty)
+                    (polls, hasWarned) = (0, true)
                 } else if polls >= pollsMin, !stopping.isTriggered {
                     return ended(.leaderless)
                 }
@@ -127,6 +127,7 @@ final class ForcedStart: Sendable {
                 try MemberTable(connection: reader.connection).all()
             }
         } catch {
+            logger.warning("--force-new-cluster: cannot read the member table: \(error)")
             return nil
         }
     }
@@ -145,6 +146,7 @@ final class ForcedStart: Sendable {
             }
             return false
         } catch {
+            logger.warning("--force-new-cluster: assuming that this is no copy: \(error)")
             return true
         }
     }
