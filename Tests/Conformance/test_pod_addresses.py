@@ -5,22 +5,15 @@ Belongs here: one source of addresses failing at a time. Never here: how fast a 
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
-
 import pytest
 
+from cluster import wait_until
 from scaling import begin, check_members, tell
 from statefulset import StatefulSet
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
-
-def wait_for(condition: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + 90
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out: {what}"
-        time.sleep(0.2)
+SECONDS = 90
 
 
 def move(played: StatefulSet, number: int) -> None:
@@ -28,7 +21,7 @@ def move(played: StatefulSet, number: int) -> None:
     old = played.pods[number].host
     while played.pods[number].host == old:
         played.evict(number)
-        wait_for(lambda: played.settled, "the recreated pod is ready")
+        wait_until(lambda: played.settled, "the recreated pod is ready", SECONDS)
     check_members(played)
 
 
@@ -38,7 +31,7 @@ def test_a_recreated_pod_is_found_with_stale_dns_and_without_the_api_server():
             begin(played)
             played.api.down = True
             move(played, 1)
-            wait_for(lambda: "cannot read the Service's endpoints" in played.pods[0].log(), "a member warns")
+            wait_until(lambda: "cannot read the Service's endpoints" in played.pods[0].log(), "a member warns", SECONDS)
             played.api.down, played.names.frozen = False, True
             move(played, 2)
         except BaseException:

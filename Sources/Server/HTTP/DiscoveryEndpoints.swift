@@ -24,7 +24,6 @@ final class DiscoveryEndpoints {
     /// The allowed number of initial members; a larger cluster is slower but no safer.
     private static let sizeRange = 1...9
     private static let defaultSize = 3
-    /// Maximum number of live tokens.
     private static let tokensMax = 1000
     /// Maximum registrations per token, including those beyond the requested cluster size.
     private static let registrationsMax = 100

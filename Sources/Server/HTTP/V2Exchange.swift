@@ -269,7 +269,6 @@ final class V2Exchange {
         if watch != nil { end(Self.clientClosedStatus) }
     }
 
-    /// The client is gone.
     func clientDisconnected() {
         stream.context = nil
         removeWatch()
