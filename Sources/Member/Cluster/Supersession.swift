@@ -1,4 +1,4 @@
-// Supersession.swift: detects a single-node cluster that was bootstrapped in place of an existing, larger cluster.
+// Supersession.swift: detects a single-node store that is an old copy, or was bootstrapped in place of a real cluster.
 // Belongs here: the decision and its message. Never here: the marker file (DataDirectory+Superseded.swift), stopping.
 // Why: the first member of a cluster that grew by `member add` lists only itself in --initial-cluster. After losing its
 // disk it has no peer to ask, and bootstraps an empty cluster with the same IDs. It learns that its new store is

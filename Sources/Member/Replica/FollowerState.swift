@@ -1,12 +1,12 @@
 // FollowerState.swift: tracks what a follower could not accept from its leader.
-// Belongs here: what it is missing. Never here: capacity limits (Replica+Space.swift), how long that may last
-// (StallDetector.swift).
+// Belongs here: refused entries and snapshots. Never here: capacity limits (Replica+Space.swift), how long a follower
+// may lack committed entries (StallDetector.swift).
 
 internal import Raft
 
 /// State that exists only while the member is a follower.
 struct FollowerState {
-    /// The size of the entries last refused for lack of memory or disk space; 0 once entries are accepted.
+    /// Bytes last refused for lack of capacity (at least 1 for a snapshot or oversized batch); 0 after an acceptance.
     private var refusedBytes = 0
     /// The highest commit index that the leader sent with entries or a snapshot offer.
     private var committed = LogIndex.zero

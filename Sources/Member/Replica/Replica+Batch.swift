@@ -46,9 +46,9 @@ extension Replica {
                 for request in chunk { fail(request.origin, .noSpace) }
                 return
             }
-            // Pause defragmentation while a snapshot pins old pages: moving pages would soon exceed
-            // `MemoryBudget.pinnedBytes`, which cancels the snapshot. The quota alarm is the exception, because a
-            // stalled snapshot would then keep defragmentation from ever clearing the alarm.
+            // Pause defragmentation while a reader, such as a snapshot, pins old pages: moving pages would soon
+            // exceed `MemoryBudget.pinnedBytes` and cancel it. Do not pause during a quota alarm, or a stalled
+            // reader could keep defragmentation from ever clearing the alarm.
             if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
                 background.pauseDefragmentation(now: now)
             }
@@ -95,7 +95,7 @@ extension Replica {
         let countMax = runsRequestsSingly ? 1 : ReplicaLimits.requestsPerBatchMax
         let bytesMax = capacity.budget.batchBytes
         if pipeline.admitsOnlyLight(now: now) {
-            // Light requests overtake those being retried one per batch, so they do not count toward `isolatedCount`.
+            // `isolatedCount` stays: light requests overtake a failed batch's requests, which must still run singly.
             return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax)
         }
         while true {

@@ -34,7 +34,7 @@ package protocol ReplicaOutput: AnyObject {
     func forward(_ requests: [ForwardedRequest], to member: MemberID)
     /// Responds to a request that another member forwarded.
     func respond(_ response: ForwardedResponse, to member: MemberID)
-    /// Flushes and closes the connections to a member, so that it notices a link that works in only one direction.
+    /// Flushes and closes the connections to an unresponsive member, so that it notices an asymmetric partition.
     func disconnect(_ member: MemberID)
     /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
@@ -51,7 +51,7 @@ package protocol ReplicaOutput: AnyObject {
 }
 
 extension ReplicaOutput {
-    /// By default nothing waits, which is right for hosts whose event loops consume messages immediately.
+    /// Defaults to 0, for hosts whose event loops consume messages immediately.
     func responseBytesWaiting(on loop: Int) -> Int { 0 }
 
     func note(_ activity: ReplicaActivity) {}
@@ -60,7 +60,7 @@ extension ReplicaOutput {
 /// The kinds of requests that may accumulate without waking the replica, to be processed together later.
 package enum CoalescedRequests {
     case nothing
-    /// Read index requests, until the count of reads since startup reaches `until`; they share one read index.
+    /// Read index requests, which wait to share one read index while fewer than `until` reads began since startup.
     case reads(until: Int)
     /// Requests that go through the log.
     case writes
@@ -138,7 +138,7 @@ package final class Replica {
     let pageMemory: PageMemory
     /// The memory limits and free disk space of the other members.
     var capacity: ClusterCapacity
-    /// Whether writes have waited for a checkpoint to free memory since the last `takeCheckpointRequest`.
+    /// Set when writes wait for a checkpoint to free memory; cleared by `takeCheckpointRequest`.
     var wantsCheckpoint = false
     /// Tracks whether the wall clock can be trusted to timestamp revisions; kept across terms to notice every jump.
     var revisionClock: RevisionClock
@@ -230,7 +230,7 @@ package final class Replica {
             }
         }
         guard admitsAfterRegressionCheck(message, stamp: stamp) else { return }
-        // Stop if an append conflicts with a committed entry. Skip other messages, because the call copies `RaftNode`.
+        // Stop on a conflict with a committed entry. Check only appends: calling `contradiction` copies `RaftNode`.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
@@ -300,8 +300,8 @@ package final class Replica {
 
     /// Updates the time before any input is processed.
     ///
-    /// Only overdue ticks that merely advance counters are processed here. A tick that could start an election runs in
-    /// `turn`, after the waiting messages, because one of them may be a heartbeat that shows the leader is alive.
+    /// Processes overdue ticks until one would fire a timer. That tick could start an election, so it runs in `turn`,
+    /// after the waiting messages: one of them may be a heartbeat that shows the leader is alive.
     package func beginTurn(now: Tick) {
         self.now = max(self.now, now)
         guard ticks.isDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
@@ -321,7 +321,7 @@ package final class Replica {
 
     // MARK: requests
 
-    /// Handles a request that needs no log entry, and queues any other request.
+    /// Handles a request directly, or queues it if it needs a log entry, must be forwarded, or may be slow.
     func accept(_ request: ReplicaRequest) {
         guard failure == nil else { return reject(request.origin) }
         if case .member(let member, _) = request.origin, request.sent.term != .zero {
@@ -379,7 +379,7 @@ package final class Replica {
         }
     }
 
-    /// Sends a request's outcome to its origin; every response leaves the replica through this function.
+    /// Sends a request's outcome to its origin; only `.readable` and `.subscribed` take another path.
     ///
     /// - Parameter index: the last entry that the outcome depends on; 0 for none.
     func deliver(

@@ -1,7 +1,7 @@
 // Executor+Access.swift: authorizes a request against the tip on which it will execute.
 // Belongs here: applying a method's access requirement. Never here: the requirements (Auth/AccessTable.swift).
-// Source: Rules.md A5-A9. As in etcd, permissions are checked at execution, using the auth revision that the request
-// got on arrival.
+// Source: Rules.md A5-A9. As in etcd, the permissions at execution apply. For a request that changes or reveals keys,
+// the auth revision that it got on arrival is checked too.
 
 package import Etcd
 internal import Storage
@@ -43,7 +43,7 @@ extension Executor {
             guard case .alarm(let request) = body, request.action == .get else {
                 return try auth.checkRoot(caller)
             }
-            // As in etcd, the name need not be a user's: `etcdctl endpoint health` fails if it cannot list alarms.
+            // As in etcd, any named caller may list alarms, even an unknown user: `etcdctl endpoint health` needs it.
             guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         }
     }

@@ -1,4 +1,4 @@
-// OpenBatch.swift: the inputs of the executing batch, and the results that are reported when it commits.
+// OpenBatch.swift: the executing batch's inputs, and the events, metrics and lease changes that it collects.
 // Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchPipeline.swift).
 
 internal import Raft

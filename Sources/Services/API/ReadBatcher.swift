@@ -15,7 +15,7 @@ struct ReadBatcher {
         let deadline: Tick
     }
 
-    /// Marks the `CallTicket` of a read index request; no call has this slot, so their responses cannot be confused.
+    /// The `CallTicket.slot` reserved for read index requests; no client call uses it.
     private static let slot = UInt32.max
 
     /// The maximum number of requests in flight per loop; further reads wait and share the next request.
