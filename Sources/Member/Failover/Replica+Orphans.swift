@@ -41,7 +41,7 @@ extension Replica {
     /// Requeues a request that had no effect, so that the current leader gets it; rejects it if it was not kept.
     func retry(_ origin: RequestOrigin) {
         guard let request = pipeline.takeForRetry(origin) else {
-            return reject(origin, .leaderChanged)
+            return failOrReturn(origin, .leaderChanged)
         }
         requeue(request)
     }

@@ -71,5 +71,5 @@ struct PageMemory {
     }
 
     /// Whether a reader, such as a snapshot, pins an old state while versions take over a sixteenth of their limit.
-    var holdsMuchForOldReader: Bool { usage.overlayBytes > bytesMax / 16 && usage.hasOldReader }
+    var hasOldReaderPressure: Bool { usage.overlayBytes > bytesMax / 16 && usage.hasOldReader }
 }

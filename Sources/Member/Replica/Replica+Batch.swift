@@ -49,7 +49,7 @@ extension Replica {
             // Pause defragmentation while a reader, such as a snapshot, pins old pages: moving pages would soon
             // exceed `MemoryBudget.pinnedBytes` and cancel it. Do not pause during a quota alarm, or a stalled
             // reader could keep defragmentation from ever clearing the alarm.
-            if !tip.executor.hasQuotaAlarm, pageMemory.holdsMuchForOldReader {
+            if !tip.executor.hasQuotaAlarm, pageMemory.hasOldReaderPressure {
                 background.pauseDefragmentation(now: now)
             }
             let due =
@@ -217,7 +217,7 @@ extension Replica {
     private func run(
         _ request: ReplicaRequest, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) throws(RequestFailure) {
-        guard mayExecute(request) else { return refuse(request.origin) }
+        guard mayExecute(request) else { return returnToSender(request.origin) }
         if request.isFence { return responses.append(run(fence: request)) }
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }

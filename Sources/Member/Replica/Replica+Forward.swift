@@ -172,15 +172,15 @@ extension Replica {
     }
 
     /// Returns a forwarded request to its sender unexecuted, so that the sender can retry it.
-    func refuse(_ origin: RequestOrigin) {
+    func returnToSender(_ origin: RequestOrigin) {
         deliver(.notTaken, to: origin)
     }
 
     /// Fails a request that is safe to retry; a forwarded request is instead returned to its sender for that retry.
     ///
     /// - Parameter reason: the error for requests that were not forwarded.
-    func reject(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
-        if case .member = origin { refuse(origin) } else { fail(origin, reason) }
+    func failOrReturn(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
+        if case .member = origin { returnToSender(origin) } else { fail(origin, reason) }
     }
 
     /// Once this member leads, accepts the requests that waited for a leader as if they had just arrived.
@@ -196,7 +196,7 @@ extension Replica {
         for var request in backlog.takeAll() {
             request.expires = min(request.expires, requestDeadline)
             if case .member = request.origin {
-                refuse(request.origin)
+                returnToSender(request.origin)
             } else {
                 kept.append(request)
             }

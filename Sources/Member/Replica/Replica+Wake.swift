@@ -89,7 +89,7 @@ extension Replica {
             return status.leadsAsSoleVoter ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }
-        if reads.coalescer.holds(begun: status.readsBegun, now: now) {
+        if reads.coalescer.delays(begun: status.readsBegun, now: now) {
             return .reads(until: reads.coalescer.target)
         }
         return .nothing

@@ -72,7 +72,7 @@ package enum CoalescedRequests {
     ///   - isForReadsOnly: whether all of them are read index requests.
     ///   - isForLogOnly: whether all of them go through the log.
     ///   - readsBegun: the number of linearizable reads begun since startup.
-    package func holds(isForReadsOnly: Bool, isForLogOnly: Bool, readsBegun: Int) -> Bool {
+    package func delays(isForReadsOnly: Bool, isForLogOnly: Bool, readsBegun: Int) -> Bool {
         switch self {
         case .nothing: false
         case .reads(let wanted): isForReadsOnly && readsBegun < wanted
@@ -199,11 +199,11 @@ package final class Replica {
     /// - Parameter now: the arrival time, from which a keepalive's TTL counts.
     package func enqueue(_ requests: [ReplicaRequest], now: Tick) {
         self.now = max(self.now, now)
-        let isQueuedWhole =
+        let canQueueAll =
             failure == nil && tip != nil && backlog.isEmpty
             && requests.count <= ReplicaLimits.queuedRequestsMax
             && requests.allSatisfy { $0.body.kind.isLogged }
-        if isQueuedWhole {
+        if canQueueAll {
             for request in requests where request.sent.round != .zero {
                 if case .member(let member, _) = request.origin {
                     acknowledged(by: member, request.sent)
@@ -323,7 +323,7 @@ package final class Replica {
 
     /// Handles a request directly, or queues it if it needs a log entry, must be forwarded, or may be slow.
     func accept(_ request: ReplicaRequest) {
-        guard failure == nil else { return reject(request.origin) }
+        guard failure == nil else { return failOrReturn(request.origin) }
         if case .member(let member, _) = request.origin, request.sent.term != .zero {
             acknowledged(by: member, request.sent)
         }
@@ -347,7 +347,7 @@ package final class Replica {
 
     /// Queues a request to be executed in a batch or forwarded to the leader.
     func queue(_ request: ReplicaRequest) {
-        if tip == nil, case .member = request.origin { return refuse(request.origin) }
+        if tip == nil, case .member = request.origin { return returnToSender(request.origin) }
         if !backlog.admit(request, deadline: requestDeadline) {
             fail(request.origin, .tooManyRequests)
         }
@@ -427,14 +427,14 @@ package final class Replica {
             fail(response.origin, response.origin.isCall ? .stopped : .timeoutLeaderFailure)
         }
         for origin in forwards.removeAll() { fail(origin, .stopped) }
-        while let request = role.leadership?.takePostponed() { reject(request.origin) }
+        while let request = role.leadership?.takePostponed() { failOrReturn(request.origin) }
         // These are reads, keepalives and other lease queries, which are safe to retry.
-        for waiter in reads.removeAll() { reject(waiter.origin) }
-        for waiter in background.stopLeading() { reject(waiter.origin) }
+        for waiter in reads.removeAll() { failOrReturn(waiter.origin) }
+        for waiter in background.stopLeading() { failOrReturn(waiter.origin) }
         failBacklog()
     }
 
     private func failBacklog() {
-        for request in backlog.takeAll() + leaseLists.takeAll() { reject(request.origin) }
+        for request in backlog.takeAll() + leaseLists.takeAll() { failOrReturn(request.origin) }
     }
 }

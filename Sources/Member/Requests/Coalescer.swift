@@ -32,5 +32,5 @@ struct Coalescer {
     }
 
     /// Returns whether the next group should wait for more requests.
-    func holds(begun: Int, now: Tick) -> Bool { now < until && begun < target }
+    func delays(begun: Int, now: Tick) -> Bool { now < until && begun < target }
 }

@@ -108,7 +108,7 @@ struct ReadRequests {
     /// - Parameter begun: the number of linearizable reads begun since startup.
     mutating func beginRound(begun: Int, now: Tick) -> ReadContext? {
         guard !waiting.isEmpty, rounds.count < ReplicaLimits.readRoundsMax, now >= pausedUntil,
-            !coalescer.holds(begun: begun, now: now)
+            !coalescer.delays(begun: begun, now: now)
         else { return nil }
         counter += 1
         coalescer.sent(begun: begun)

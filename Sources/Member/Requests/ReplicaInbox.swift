@@ -61,7 +61,7 @@ package final class ReplicaInbox: @unchecked Sendable {
             requestBytes += bytes
         }
         unlockAndWake(
-            unless: coalescing.holds(
+            unless: coalescing.delays(
                 isForReadsOnly: isForReadsOnly, isForLogOnly: isForLogOnly,
                 readsBegun: status.readsBegun))
     }
@@ -122,7 +122,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         isTurnPending =
             notifications.count > (awaitsSaves ? 0 : saveNotificationCount)
             || requests.contains {
-                !coalescing.holds(
+                !coalescing.delays(
                     isForReadsOnly: $0.isReadIndex, isForLogOnly: $0.body.kind.isLogged,
                     readsBegun: status.readsBegun)
             }

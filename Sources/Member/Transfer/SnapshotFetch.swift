@@ -63,14 +63,14 @@ package final class SnapshotFetch {
 
     /// Returns the first request to send.
     package func begin() throws(StorageError) -> SnapshotFetchRequest {
-        guard case .pages(let bad)? = corruption else { return try requestState() }
+        guard case .pages(let bad)? = corruption else { return try beginSnapshot() }
         let request = pages.request(for: bad)
-        guard !request.isEmpty else { return try requestState() }
+        guard !request.isEmpty else { return try beginSnapshot() }
         phase = .repairing(PageRepair(request, of: pages))
         return .pages(request)
     }
 
-    private func requestState() throws(StorageError) -> SnapshotFetchRequest {
+    private func beginSnapshot() throws(StorageError) -> SnapshotFetchRequest {
         let staging = try SnapshotStaging.open(
             disk: disk, directory: directory, pages: pages, corruption: corruption)
         phase = .staging(staging)
@@ -101,7 +101,7 @@ package final class SnapshotFetch {
         let remaining = try repair.repair(bad, with: log, notify: notify)
         corruption = .pages(remaining)
         repairedCount = bad.count - remaining.count
-        return remaining.isEmpty ? .repaired : .request(try requestState())
+        return remaining.isEmpty ? .repaired : .request(try beginSnapshot())
     }
 
     /// Saves the progress of an interrupted transfer, so that the next transfer can resume.

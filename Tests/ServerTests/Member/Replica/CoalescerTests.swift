@@ -17,18 +17,18 @@ struct CoalescerTests {
         var gather = Coalescer()
         gather.sent(begun: ReplicaLimits.coalescingMin - 1)
         gather.responseReceived(begun: ReplicaLimits.coalescingMin - 1, now: tick(10))
-        #expect(!gather.holds(begun: ReplicaLimits.coalescingMin - 1, now: tick(10)))
+        #expect(!gather.delays(begun: ReplicaLimits.coalescingMin - 1, now: tick(10)))
     }
 
     @Test("many are waited for until three quarters are there, or the time is over")
     func many() {
         var gather = Coalescer()
         gather.sent(begun: 20)
-        #expect(!gather.holds(begun: 21, now: tick(10)), "nothing was answered yet")
+        #expect(!gather.delays(begun: 21, now: tick(10)), "nothing was answered yet")
         gather.responseReceived(begun: 20, now: tick(10))
-        #expect(gather.holds(begun: 34, now: tick(10)))
-        #expect(!gather.holds(begun: 35, now: tick(10)))
-        #expect(!gather.holds(begun: 21, now: tick(10 + ReplicaLimits.coalescingMilliseconds)))
+        #expect(gather.delays(begun: 34, now: tick(10)))
+        #expect(!gather.delays(begun: 35, now: tick(10)))
+        #expect(!gather.delays(begun: 21, now: tick(10 + ReplicaLimits.coalescingMilliseconds)))
     }
 
     @Test("whoever came while a group was under way counts as well, so that groups grow together")
@@ -37,8 +37,8 @@ struct CoalescerTests {
         gather.sent(begun: 10)
         // Ten more are waiting already: they do not go alone.
         gather.responseReceived(begun: 20, now: tick(10))
-        #expect(gather.holds(begun: 24, now: tick(10)))
-        #expect(!gather.holds(begun: 25, now: tick(10)))
+        #expect(gather.delays(begun: 24, now: tick(10)))
+        #expect(!gather.delays(begun: 25, now: tick(10)))
         gather.sent(begun: 25)
         gather.responseReceived(begun: 30, now: tick(11))
         #expect(gather.target == 25 + 15)
@@ -51,7 +51,7 @@ struct CoalescerTests {
         gather.responseReceived(begun: 20, now: tick(10))
         gather.sent(begun: 21)
         gather.responseReceived(begun: 21, now: tick(12))
-        #expect(!gather.holds(begun: 22, now: tick(12)))
+        #expect(!gather.delays(begun: 22, now: tick(12)))
     }
 
     @Test("a round that was asked with many readers holds the next until they are back")

@@ -64,10 +64,10 @@ private final class FakeUsage: PageUsage {
     @Test("memory: packing spares a copy of an old state once that keeps some")
     func copies() {
         (usage.overlayBytes, usage.hasOldReader) = (6, true)
-        #expect(!memory.holdsMuchForOldReader)
+        #expect(!memory.hasOldReaderPressure)
         usage.overlayBytes = 7
-        #expect(memory.holdsMuchForOldReader)
+        #expect(memory.hasOldReaderPressure)
         usage.hasOldReader = false
-        #expect(!memory.holdsMuchForOldReader)
+        #expect(!memory.hasOldReaderPressure)
     }
 }

@@ -200,7 +200,8 @@ import Transport
             rig.turn()
         }
         #expect(
-            !rig.replica.coalescing.holds(isForReadsOnly: false, isForLogOnly: false, readsBegun: 0)
+            !rig.replica.coalescing.delays(
+                isForReadsOnly: false, isForLogOnly: false, readsBegun: 0)
         )
         let renewal = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         rig.turn()
