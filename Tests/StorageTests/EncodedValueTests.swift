@@ -151,7 +151,8 @@ import Testing
                         #expect(
                             try MVCCStore(connection: store.connection).value(of: Self.key) == value
                         )
-                    } catch StorageError.corrupt {
+                    } catch {
+                        guard case StorageError.corrupt = error else { throw error }
                         refused += 1
                     }
                 }
