@@ -66,6 +66,7 @@ final class ForcedStart: Sendable {
     /// Starts waiting; calls `ended` if the other members are lost, after which the caller must call `force`.
     func start(_ node: ServerNode, ended: @escaping @Sendable (NodeExitReason) -> Void) {
         let (status, pages, ownID) = (node.status, node.pages, node.identity.member)
+        let peers = node.metrics.peers
         let waiting = SystemThread { [self] in
             var polls = 0
             var hasWarned = false
@@ -89,7 +90,7 @@ final class ForcedStart: Sendable {
                     // Peers never dial this process's address, so even a reachable majority may never give it a leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
                     if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
-                } else if let reached = reachableMajority(members, ownID) {
+                } else if let reached = reachableMajority(members, ownID, peers) {
                     // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
                     (polls, hasWarned) = (0, true)
@@ -146,20 +147,24 @@ final class ForcedStart: Sendable {
             }
             return false
         } catch {
-            logger.warning("--force-new-cluster: assuming that this is no copy: \(error)")
+            let hosts = (advertisedURLs + listed).map(\.host).joined(separator: " and ")
+            logger.warning("--force-new-cluster: to clone, \(hosts) must resolve: \(error)")
             return true
         }
     }
 
-    /// The URLs of the other voters that accept connections; nil if those voters and this member are no majority.
-    private func reachableMajority(_ members: [MemberRow], _ ownID: MemberID) -> [String]? {
+    /// The URLs of other voters that are connected or accept connections; nil if they and this member are no majority.
+    private func reachableMajority(
+        _ members: [MemberRow], _ ownID: MemberID, _ peers: PeerMetrics
+    ) -> [String]? {
         let voters = members.filter { $0.role == .voter }
         let reached = voters.filter { $0.member != ownID }.compactMap { row in
             row.peerURLs.first { text in
                 guard !stopping.isTriggered, let url = EndpointURL(valid: text) else {
                     return false
                 }
-                return ClientTarget(host: url.host, port: url.port).acceptsConnections
+                return peers.counts(of: row.member).isActive.value > 0
+                    || ClientTarget(host: url.host, port: url.port).acceptsConnections
             }
         }
         return reached.count + 1 > voters.count / 2 ? reached : nil
