@@ -66,6 +66,14 @@ def test_the_wal_from_before_a_migration_does_not_replace_a_deleted_store(server
     assert "belonged to a Martlet member" in refusal(server)
 
 
+def test_etcds_member_folder_is_no_data_directory(server):
+    write(server, b"old", etcd=True)
+    root = server.data_dir
+    server.flags.append(f"--data-dir={root}/member")
+    assert "set --data-dir to its parent" in refusal(server)
+    assert sorted(os.listdir(root / "member")) == ["snap", "wal"]
+
+
 @pytest.mark.parametrize("size", [0, 1024, 32 << 20])
 def test_a_truncated_segment_is_refused(server, size):
     write(server, b"v", kill=True)

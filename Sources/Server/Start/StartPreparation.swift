@@ -110,6 +110,9 @@ struct StartPreparation {
         if case .refuse(let refusal) = decision {
             throw .refused(layout.text(of: refusal, walDirectory: given.walDirectory))
         }
+        if decision == .askPeers, InputFile.isFile("\(layout.root)/snap/db") {
+            throw .refused("\(layout.root) is etcd's member folder: set --data-dir to its parent")
+        }
         if facts.etcd == .unused {
             logger.warning("etcd was started in this directory, but persisted nothing")
         }
