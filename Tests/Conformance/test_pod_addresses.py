@@ -31,7 +31,8 @@ def test_a_recreated_pod_is_found_with_stale_dns_and_without_the_api_server():
             begin(played)
             played.api.down = True
             move(played, 1)
-            wait_until(lambda: "cannot read the Service's endpoints" in played.pods[0].log(), "a member warns", SECONDS)
+            wait_until(lambda: "cannot read the Service's endpoints" in played.pods[0].log(),
+                       "a member warns", SECONDS)
             played.api.down, played.names.frozen = False, True
             move(played, 2)
         except BaseException:

@@ -36,15 +36,8 @@ final class StatefulSetWatch: Sendable {
     func start() {
         _ = SystemThread { [self] in
             var declared: (request: DeclareMembersRequest, term: Term)?
-            var (lastWarning, lastLookupWarning) = ("", "")
+            var lastWarning = ""
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
-                if let reason = ServiceEndpoints.current?.takeFailure(), reason != lastLookupWarning
-                {
-                    logger.warning(
-                        "cannot read the Service's endpoints; peers are resolved through DNS, which may be out of date",
-                        metadata: ["reason": "\(reason)"])
-                    lastLookupWarning = reason
-                }
                 guard status.leader == ownID else { continue }
                 do throws(KubernetesError) {
                     guard var desired = try set.desiredState()?.request else { continue }

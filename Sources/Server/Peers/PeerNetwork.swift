@@ -315,6 +315,11 @@ final class PeerNetwork: @unchecked Sendable {
         ) { [weak self] _ in
             self?.publishView()
             self?.examineAgain()
+            if let reason = ServiceEndpoints.current?.takeFailure() {
+                self?.logger.warning(
+                    "cannot read the Service's endpoints; peers are resolved through DNS, which may be out of date",
+                    metadata: ["reason": "\(reason)"])
+            }
             self?.clocks.keep(only: self?.links.filter(\.log.isConnected).map(\.member) ?? [])
             for link in self?.links ?? [] {
                 link.counts.isActive.set(link.log.isConnected ? 1 : 0)
