@@ -53,7 +53,9 @@ extension ClusterFolder {
         do throws(DiskError) {
             let opened = try disk.open(scratch, create: true)
             try opened.write(Array(text.utf8), at: 0)
-            if !file.hasSuffix(".key") { chmod(scratch, 0o644) }
+            var former = stat()
+            let mode = stat(file, &former) == 0 ? former.st_mode & 0o777 : 0o644
+            if !file.hasSuffix(".key") { chmod(scratch, mode) }
             Self.inheritOwner(scratch)
             try opened.sync()
             try disk.rename(scratch, to: file)
