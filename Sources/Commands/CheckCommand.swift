@@ -50,6 +50,9 @@ enum CheckCommand {
             guard let text = certificate.expiryText(now: now) else { continue }
             if certificate.isValid(at: now) { warnings.append(text) } else { errors.append(text) }
         }
+        if loaded.configuration.forceNewCluster {
+            warnings.append("--force-new-cluster can split the cluster: remove it after a recovery")
+        }
         warnings += caWarnings(loaded.configuration)
         if var service = ServiceCheck(member, loaded.configuration) {
             service.run()

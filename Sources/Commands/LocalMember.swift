@@ -17,7 +17,7 @@ struct LocalMember {
     var environment: [String: String]
     /// The base of relative paths; nil for the current directory.
     let directory: String?
-    /// For a packaged systemd service: its user, and the syntax errors of its environment files.
+    /// For a packaged systemd service: its user, and the errors of its environment files.
     var service: (user: String, errors: [String])?
 
     /// The member that this process's environment configures, if any.
@@ -46,37 +46,49 @@ struct LocalMember {
 
     /// The member of martlet.service or etcd.service, from the same environment files that systemd reads.
     private static var ofService: LocalMember? {
-        var own = read(
+        let own = read(
             ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet", as: "martlet")
-        let (isConfigured, wasEdited) = (own.ifConfigured != nil, own.hasAttemptedSettings)
-        own.environment.merge(["ETCD_DATA_DIR": "/var/lib/martlet/default"]) { given, _ in given }
-        if isConfigured { return own }
-        let etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
-        return etcd.ifConfigured ?? (wasEdited ? own : etcd.hasAttemptedSettings ? etcd : nil)
+        if own.ifConfigured != nil { return own.withUnitDefaults }
+        var etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
+        etcd.arguments = etcd.environment["DAEMON_ARGS", default: ""]
+            .split(whereSeparator: \.isWhitespace).map { $0.filter { $0 != "\"" && $0 != "'" } }
+        let found = etcd.ifConfigured ?? [own, etcd].first(where: \.hasAttemptedSettings)
+        return found?.withUnitDefaults
+    }
+
+    /// Adds the variables that the packages' units set before systemd reads the environment files.
+    private var withUnitDefaults: LocalMember {
+        let host = String(ProcessStatistics.text(of: "/proc/sys/kernel/hostname").trimmed)
+        let data = "/var/lib/\(service?.user ?? "martlet")/default"
+        var member = self
+        member.environment.merge(["ETCD_NAME": host, "ETCD_DATA_DIR": data]) { given, _ in given }
+        return member
     }
 
     /// A typo or a syntax error may hide all of a service's settings, and `martlet check` must then report it.
     private var hasAttemptedSettings: Bool {
         environment.keys.contains { $0.hasPrefix("ETCD_") } || service?.errors != []
+            || !arguments.isEmpty
     }
 
     private static func read(_ files: [String], in directory: String, as user: String) -> Self {
         var variables: [String: String] = [:]
-        var (readable, sources, errors): ([String], [String], [String]) = ([], [], [])
-        for file in files where InputFile.isFile(file) {
+        var (sources, errors): ([String], [String]) = ([], [])
+        let present = files.filter { access($0, F_OK) == 0 || errno == EACCES }
+        for file in present {
             do throws(ConfigurationError) {
                 let contents = try EnvironmentFile.read(file)
                 let found = EnvironmentFile.variables(in: contents.text)
                 errors += contents.errors
                 variables.merge(found) { $1 }
-                readable.append(file)
                 if !found.isEmpty { sources.append(file) }
             } catch {
                 Console.warn("martlet: not using \(error)")
+                errors.append("\(error)")
             }
         }
         return LocalMember(
-            source: (sources.isEmpty ? readable : sources).joined(separator: " and "),
+            source: (sources.isEmpty ? present : sources).joined(separator: " and "),
             environment: variables, directory: directory, service: (user, errors))
     }
 

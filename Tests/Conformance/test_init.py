@@ -274,3 +274,27 @@ def test_check_names_what_is_wrong_with_a_members_files(tmp_path):
     for name in "member.pem", "member.key":
         shutil.copy(out / "n2" / name, out / "n1")
     assert "is for db2.example, not for https://10.0.0.1:2380" in check(1)
+
+
+@pytest.mark.netns
+def test_check_reads_a_service_as_its_unit_does(machines):
+    file = machines.folder / "host0/etc/default/etcd"
+    file.parent.mkdir(parents=True)
+    (machines.folder / "host0/lib").mkdir()
+    for text, error in [("DAEMON_ARGS='--bogus'", "bogus"),
+                        ("ETCD_INITIAL_CLUSTER=default=http://localhost:2380", "couldn't find local name")]:
+        file.write_text(text)
+        result = machines.run(0, "check")
+        assert result.returncode != 0 and error in result.stdout + result.stderr
+    file.unlink()
+    file.mkdir()
+    assert machines.run(0, "check").returncode == 1, "a file that cannot be read is not valid"
+
+
+def test_adding_a_member_keeps_the_mode_of_settings(tmp_path):
+    martlet("init", "--members=n1=127.0.0.1", "--out", tmp_path / "out")
+    file = tmp_path / "out/n1/martlet.env"
+    file.chmod(0o600)
+    martlet("cert", "add-member", "n2=127.0.0.2", f"--dir={tmp_path}/out")
+    assert "127.0.0.2" in file.read_text()
+    assert file.stat().st_mode & 0o777 == 0o600

@@ -26,7 +26,7 @@ enum EnvironmentFile {
         var (result, rest) = ("", text[...])
         for statement in Statement.all(in: text) where statement.name == name {
             guard let source = statement.source else { continue }
-            if statement.swallowsLines { return nil }
+            if statement.swallowsLines || statement.hasSecondSetting { return nil }
             result += rest[..<source.startIndex] + value
             rest = rest[source.endIndex...]
         }
@@ -106,14 +106,24 @@ extension EnvironmentStatement {
         }
     }
 
+    fileprivate var hasSecondSetting: Bool {
+        unquoted.split(whereSeparator: \.isWhitespace).dropFirst().contains { $0.hasPrefix("ETCD") }
+    }
+
     fileprivate var mistake: String? {
         let name = name
-        if source == nil, label == name, key.hasPrefix("export") { return nil }
+        let isBareExport = source == nil && key.hasPrefix("export") && name == name.uppercased()
+        if isBareExport || Self.isComment(name[...].unicodeScalars) { return nil }
         if isSetting, source == nil || label != name { return "\(label) has no = after it" }
-        if let flag = FlagTable.all.first(where: { $0.name == name.trimmingPrefix("--") }) {
-            return "\(name) is a flag: write \(Flag.variable(flag.name))"
+        let word = name.trimmingPrefix("--").prefix { $0 != ":" && !$0.isWhitespace }
+        if let flag = FlagTable.all.first(where: { $0.name == word }) {
+            return "\(word) is a flag: write \(Flag.variable(flag.name))"
         }
         guard let source else { return nil }
+        let hasPrefix = name == "Environment" || (label != name && name.contains("ETCD_"))
+        if hasPrefix || name.hasPrefix("etcd_") {
+            return "the line \(label)... has no effect: begin it with ETCD_, in upper case"
+        }
         if (key + source).unicodeScalars.contains("\u{fffd}") {
             return "\(label) is not UTF-8, so systemd ignores the whole file"
         }
@@ -131,9 +141,15 @@ extension EnvironmentStatement {
             return "systemd reads the # comment after \(label) as part of the value: move it above"
         }
         if quoted != nil, !unquoted.isEmpty { return "text follows the closing quote of \(label)" }
-        if unquoted.contains(" ETCD_") { return "\(label) shares its line with a setting" }
-        if value.contains("${") || value.contains("$("), source.trimmed.first != "'" {
-            return "systemd does not expand the $ in \(label): write the value, in single quotes"
+        if hasSecondSetting { return "\(label) shares its line with a setting" }
+        if "\"';".contains(unquoted.last ?? " ") || unquoted.contains(" ;") {
+            return "\(label) has a stray quote or semicolon: remove it, or quote the whole value"
+        }
+        let expands = ["${", "$(", "/$", "`", "%H"].contains {
+            ("/" + value).contains($0 as String)
+        }
+        if expands, source.trimmed.first != "'" {
+            return "systemd does not expand \(label): write the result, or single-quote a literal"
         }
         let isPadded = [value.first, value.last].contains { $0?.isWhitespace == true && $0 != " " }
         return isPadded ? "\(label) begins or ends with a line break, tab or no-break space" : nil

@@ -33,7 +33,7 @@ import Testing
         ("ETCD_A=\"f\\\ng\"\n", "fg"), ("ETCD_A=d\\\n\nETCD_B=e\n", "d"),
         (#"ETCD_A=a\-b"#, "a-b"), ("ETCD_A=a\\\\\nETCD_B=b", "a\\"),
         ("\u{feff}# C:\\\r\n ; D:\\\r\nETCD_A='1'\r\n", "1"), ("# caf\u{fffd}\nETCD_A=1", "1"),
-        ("ETCD_A=a,\n# comment\nETCD_B=b", "a,"), ("ETCD_A=1\nexport ETCD_A", "1"),
+        ("ETCD_A=a,\n# comment\nETCD_B=b", "a,"), ("ETCD_A=1\nexport ETCD_A ETCD_B", "1"),
         ("ETCD_INITIAL_CLUSTER=N1=x,\\\nN2=y\nETCD_A=jwt,\\\nttl=1m", "jwt,ttl=1m"),
     ])
     func aValidFileHasNoErrors(text: String, value: String) {
@@ -64,6 +64,11 @@ import Testing
         ("shares its line", ["ETCD_A=a ETCD_B=b"]), ("from AWS_KEY", ["export AWS_KEY=secret"]),
         ("write ETCD_DATA_DIR", ["--data-dir=secret", "data-dir=/x"]),
         ("does not expand", ["ETCD_A=$(hostname)", #"ETCD_A="/x/${ETCD_NAME}""#]),
+        ("does not expand", ["ETCD_A=$HOSTNAME", "ETCD_A=`hostname`", "ETCD_A=%H"]),
+        ("a stray quote", ["ETCD_A=/x\"", "ETCD_A=/x;", "ETCD_A=/x ; old"]),
+        ("has no effect", ["Environment=ETCD_A=secret", "declare -x ETCD_A=1", "etcd_a=1"]),
+        ("is a flag", ["--data-dir secret", "data-dir: secret"]),
+        ("shares", ["ETCD_A=a\tETCD_B=b"]),
         ("typographic quotes", ["ETCD_A=“secret”"]),
         ("text follows the closing quote", [#"ETCD_A="a" ; comment"#]),
         ("before 254 ignores ETCD_A", ["# old \\\nETCD_A=1"]),
