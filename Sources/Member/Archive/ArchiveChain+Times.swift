@@ -15,7 +15,7 @@ extension ArchiveChain {
     /// The most segments that a search reads in each direction before it settles for a wider range of revisions.
     private static let readsMax = 64
 
-    /// The clock jumps that were not retracted. If none were recorded (older releases), infers them from file names.
+    /// The clock jumps that were not retracted; if none were recorded (older releases), infers them from file names.
     package var clockJumps: [ClockJump] {
         guard jumps.isEmpty else {
             let retracted = jumps.filter(\.isRetracted)
@@ -64,7 +64,7 @@ extension ArchiveChain {
         return low...high
     }
 
-    /// Bounds the revision current at `second`; nil if the chain starts later. `earliest` is the last one labeled
+    /// Bounds the revision current at `second`, unless the chain starts later: `earliest` is the last one labeled
     /// before `second` (0 if unknown); `latest` precedes the first labeled `second` or later (nil if there is none).
     private func bounds(
         atLabel second: Int64, in store: any ArchiveStore
