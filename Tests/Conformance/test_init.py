@@ -298,3 +298,7 @@ def test_adding_a_member_keeps_the_mode_of_settings(tmp_path):
     martlet("cert", "add-member", "n2=127.0.0.2", f"--dir={tmp_path}/out")
     assert "127.0.0.2" in file.read_text()
     assert file.stat().st_mode & 0o777 == 0o600
+    certificate = file.with_name("member.pem")
+    certificate.chmod(0o640)
+    martlet("cert", "renew", f"--dir={tmp_path}/out")
+    assert certificate.stat().st_mode & 0o777 == 0o644, "its new group may not be the member's"

@@ -54,9 +54,14 @@ extension ClusterFolder {
             let opened = try disk.open(scratch, create: true)
             try opened.write(Array(text.utf8), at: 0)
             var former = stat()
-            let mode = stat(file, &former) == 0 ? former.st_mode & 0o777 : 0o644
-            if !file.hasSuffix(".key") { chmod(scratch, mode) }
             Self.inheritOwner(scratch)
+            if file.hasSuffix("env"), stat(file, &former) == 0 {
+                // Settings may hold secrets, so they keep their permissions. Only root can keep any owner.
+                _ = chown(scratch, former.st_uid, former.st_gid)
+                chmod(scratch, former.st_mode & 0o777)
+            } else if !file.hasSuffix(".key") {
+                chmod(scratch, 0o644)
+            }
             try opened.sync()
             try disk.rename(scratch, to: file)
             try disk.syncDirectory(parent)
