@@ -50,8 +50,8 @@ struct LocalMember {
             ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet", as: "martlet")
         if own.ifConfigured != nil { return own.withUnitDefaults }
         var etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
-        etcd.arguments = etcd.environment["DAEMON_ARGS", default: ""]
-            .split(whereSeparator: \.isWhitespace).map { $0.filter { $0 != "\"" && $0 != "'" } }
+        etcd.arguments = EnvironmentFile.words(of: etcd.environment["DAEMON_ARGS"] ?? "")
+        etcd.service?.errors += own.service?.errors ?? []
         let found = etcd.ifConfigured ?? [own, etcd].first(where: \.hasAttemptedSettings)
         return found?.withUnitDefaults
     }

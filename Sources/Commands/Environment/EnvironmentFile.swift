@@ -33,6 +33,19 @@ enum EnvironmentFile {
         return result + rest
     }
 
+    /// Splits a value into arguments at whitespace outside quotes, and removes the quotes.
+    static func words(of value: String) -> [String] {
+        var quote: Character?
+        return value.split { character in
+            if character == quote {
+                quote = nil
+            } else if quote == nil, "\"'".contains(character) {
+                quote = character
+            }
+            return quote == nil && character.isWhitespace
+        }.map { (word: Substring) -> String in word.filter { $0 != "\"" && $0 != "'" } }
+    }
+
     /// Describes what systemd reads differently than the author of a file meant it, without showing values.
     static func errors(in text: String, of file: String) -> [String] {
         guard !text.utf8.contains(0) else {
@@ -107,7 +120,8 @@ extension EnvironmentStatement {
     }
 
     fileprivate var hasSecondSetting: Bool {
-        unquoted.split(whereSeparator: \.isWhitespace).dropFirst().contains { $0.hasPrefix("ETCD") }
+        unquoted.split(whereSeparator: \.isWhitespace).dropFirst(quoted == nil ? 1 : 0)
+            .contains { $0.hasPrefix("ETCD") }
     }
 
     fileprivate var mistake: String? {
@@ -145,7 +159,7 @@ extension EnvironmentStatement {
         if "\"';".contains(unquoted.last ?? " ") || unquoted.contains(" ;") {
             return "\(label) has a stray quote or semicolon: remove it, or quote the whole value"
         }
-        let expands = ["${", "$(", "/$", "`", "%H"].contains {
+        let expands = ["${", "$(", "/$", "-$", "`", "%H", "%S/"].contains {
             ("/" + value).contains($0 as String)
         }
         if expands, source.trimmed.first != "'" {

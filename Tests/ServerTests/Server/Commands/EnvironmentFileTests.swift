@@ -97,7 +97,12 @@ import Testing
         #expect(EnvironmentFile.errors(inValuesOf: environment).isEmpty)
     }
 
+    @Test func argumentsAreSplitOutsideQuotes() {
+        #expect(EnvironmentFile.words(of: " --a 'b c'\t--d=\"e f\"") == ["--a", "b c", "--d=e f"])
+    }
+
     @Test func settingAVariableKeepsAllOtherLines() {
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1' ETCDCTL_USER=root") == nil)
         #expect(
             EnvironmentFile.setting("A", to: "2", in: "#A=0\n\nexport A=1\nAB=1\n")
                 == "#A=0\n\nexport A=2\nAB=1\n")
