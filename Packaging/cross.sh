@@ -13,7 +13,7 @@ CACHE=$(realpath -m "${MARTLET_CROSS:-${XDG_CACHE_HOME:-$HOME/.cache}/martlet-cr
 COMPILER=$CACHE/amd64
 SYSROOT=$CACHE/arm64
 QEMU=$COMPILER/usr/bin/qemu-aarch64
-COMPILER_PACKAGES=(swiftlang bash coreutils dash git g++ libc6-dev pkgconf qemu-user)
+COMPILER_PACKAGES=(swiftlang bash coreutils dash git g++ libc6-dev pkgconf qemu-user liblz4-1 libsqlite3-0)
 # The last four are for the image.
 SYSROOT_PACKAGES=(swiftlang g++ libc6-dev libcrypt-dev libsqlite3-dev libssl-dev liblz4-dev libnghttp2-dev
   zlib1g-dev libyaml-dev busybox-static ca-certificates curl etcd-client)

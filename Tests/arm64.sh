@@ -44,13 +44,14 @@ unit() {
     --skip "[./]($traps)\\(" "$@"
 }
 
+# A run depends on the bytes of SQLite's pages, so the amd64 program uses Debian unstable's libraries too.
 sim() {
   local seed scenario run passed=0 failed=0
   [ $# -gt 0 ] || set -- 1 2
   for scenario in Simulation/Scenarios/*.txt; do
     for seed in "$@"; do
       run=(--short --no-minimise --output "$WORK" --seed "$seed" --scenario "$scenario" --trace)
-      if .build-sim/release/martlet-sim "${run[@]}" "$WORK/amd64" >"$WORK/log" &&
+      if "$CROSS" enter .build-sim/release/martlet-sim "${run[@]}" "$WORK/amd64" >"$WORK/log" &&
         "$CROSS" run .build-arm64-sim/release/martlet-sim "${run[@]}" "$WORK/arm64" >"$WORK/log" &&
         [ -s "$WORK/amd64" ] && diff "$WORK"/{amd64,arm64} >"$WORK/log"; then
         passed=$((passed + 1))
