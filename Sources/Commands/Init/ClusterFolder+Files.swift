@@ -57,7 +57,7 @@ extension ClusterFolder {
             Self.inheritOwner(scratch)
             if file.hasSuffix("env"), stat(file, &former) == 0 {
                 // Settings may hold secrets, so they keep their permissions. Only root can keep any owner.
-                _ = chown(scratch, former.st_uid, former.st_gid)
+                _ = chown(scratch, geteuid() == 0 ? former.st_uid : geteuid(), former.st_gid)
                 chmod(scratch, former.st_mode & 0o777)
             } else if !file.hasSuffix(".key") {
                 chmod(scratch, 0o644)
