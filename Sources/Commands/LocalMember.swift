@@ -51,7 +51,10 @@ struct LocalMember {
         if own.ifConfigured != nil { return own.withUnitDefaults }
         var etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
         etcd.arguments = EnvironmentFile.words(of: etcd.environment["DAEMON_ARGS"] ?? "")
+        // A leftover file of etcd must not hide the errors and unknown variables in Martlet's files.
         etcd.service?.errors += own.service?.errors ?? []
+        etcd.environment.merge(own.environment.filter { $0.key.hasPrefix("ETCD_") }) { old, _ in old
+        }
         let found = etcd.ifConfigured ?? [own, etcd].first(where: \.hasAttemptedSettings)
         return found?.withUnitDefaults
     }

@@ -33,17 +33,23 @@ enum EnvironmentFile {
         return result + rest
     }
 
-    /// Splits a value into arguments at whitespace outside quotes, and removes the quotes.
+    /// Splits a value into arguments at whitespace that is neither quoted nor escaped, as systemd splits `$NAME`.
     static func words(of value: String) -> [String] {
-        var quote: Character?
-        return value.split { character in
-            if character == quote {
-                quote = nil
-            } else if quote == nil, "\"'".contains(character) {
-                quote = character
+        var (rest, words) = (value.drop(while: \.isWhitespace), [String]())
+        while !rest.isEmpty {
+            var (word, quote) = ("", Character?.none)
+            while let next = rest.popFirst(), quote != nil || !next.isWhitespace {
+                switch next {
+                case "\\": if let escaped = rest.popFirst() { word.append(escaped) }
+                case quote: quote = nil
+                case "\"" where quote == nil, "'" where quote == nil: quote = next
+                default: word.append(next)
+                }
             }
-            return quote == nil && character.isWhitespace
-        }.map { (word: Substring) -> String in word.filter { $0 != "\"" && $0 != "'" } }
+            words.append(word)
+            rest = rest.drop(while: \.isWhitespace)
+        }
+        return words
     }
 
     /// Describes what systemd reads differently than the author of a file meant it, without showing values.
@@ -120,8 +126,10 @@ extension EnvironmentStatement {
     }
 
     fileprivate var hasSecondSetting: Bool {
-        unquoted.split(whereSeparator: \.isWhitespace).dropFirst(quoted == nil ? 1 : 0)
-            .contains { $0.hasPrefix("ETCD") }
+        if quoted != nil { return unquoted.contains("=") }
+        return unquoted.split(whereSeparator: \.isWhitespace).dropFirst().contains {
+            $0.hasPrefix("ETCD") && $0.contains("=")
+        }
     }
 
     fileprivate var mistake: String? {
@@ -150,16 +158,16 @@ extension EnvironmentStatement {
             return "\(label) continues after a CR: save the file with LF line ends"
         }
         if "“”„‘’".contains(unquoted.first ?? " ") { return "\(label) has typographic quotes" }
-        guard isSetting else { return nil }
+        guard isSetting || name == "DAEMON_ARGS" else { return nil }
         if EnvironmentFile.hasComment(" " + unquoted) {
             return "systemd reads the # comment after \(label) as part of the value: move it above"
         }
         if quoted != nil, !unquoted.isEmpty { return "text follows the closing quote of \(label)" }
         if hasSecondSetting { return "\(label) shares its line with a setting" }
-        if "\"';".contains(unquoted.last ?? " ") || unquoted.contains(" ;") {
+        if isSetting, "\"';".contains(unquoted.last ?? " ") || unquoted.contains(" ;") {
             return "\(label) has a stray quote or semicolon: remove it, or quote the whole value"
         }
-        let expands = ["${", "$(", "/$", "-$", "`", "%H", "%S/"].contains {
+        let expands = ["${", "$(", "/$", "-$", " $", "=$", "`", "%H", "%S/"].contains {
             ("/" + value).contains($0 as String)
         }
         if expands, source.trimmed.first != "'" {
