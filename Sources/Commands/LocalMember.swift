@@ -53,8 +53,8 @@ struct LocalMember {
         etcd.arguments = EnvironmentFile.words(of: etcd.environment["DAEMON_ARGS"] ?? "")
         // A leftover file of etcd must not hide the errors and unknown variables in Martlet's files.
         etcd.service?.errors += own.service?.errors ?? []
-        etcd.environment.merge(own.environment.filter { $0.key.hasPrefix("ETCD_") }) { old, _ in old
-        }
+        let unknown = own.environment.filter { $0.key.hasPrefix("ETCD_") }
+        etcd.environment.merge(unknown) { given, _ in given }
         let found = etcd.ifConfigured ?? [own, etcd].first(where: \.hasAttemptedSettings)
         return found?.withUnitDefaults
     }

@@ -27,10 +27,18 @@ enum EnvironmentFile {
         for statement in Statement.all(in: text) where statement.name == name {
             guard let source = statement.source else { continue }
             if statement.swallowsLines || statement.hasSecondSetting { return nil }
+            if statement.quoted != nil, !statement.unquoted.isEmpty { return nil }
             result += rest[..<source.startIndex] + value
             rest = rest[source.endIndex...]
         }
         return result + rest
+    }
+
+    /// Quotes a value so that systemd and shells both read it unchanged; systemd differs on a shell's `'\''`.
+    static func quoted(_ value: String) -> String {
+        if value.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) { return value }
+        guard value.contains("'") else { return "'\(value)'" }
+        return "\"" + value.map { "\"\\`$".contains($0) ? "\\\($0)" : "\($0)" }.joined() + "\""
     }
 
     /// Splits a value into arguments at whitespace that is neither quoted nor escaped, as systemd splits `$NAME`.
@@ -126,8 +134,7 @@ extension EnvironmentStatement {
     }
 
     fileprivate var hasSecondSetting: Bool {
-        if quoted != nil { return unquoted.contains("=") }
-        return unquoted.split(whereSeparator: \.isWhitespace).dropFirst().contains {
+        unquoted.split(whereSeparator: \.isWhitespace).dropFirst().contains {
             $0.hasPrefix("ETCD") && $0.contains("=")
         }
     }
@@ -167,9 +174,9 @@ extension EnvironmentStatement {
         if isSetting, "\"';".contains(unquoted.last ?? " ") || unquoted.contains(" ;") {
             return "\(label) has a stray quote or semicolon: remove it, or quote the whole value"
         }
-        let expands = ["${", "$(", "/$", "-$", " $", "=$", "`", "%H", "%S/"].contains {
-            ("/" + value).contains($0 as String)
-        }
+        let isSecret = label.contains("SECRET") || label.contains("PASSWORD")
+        let marks = isSecret ? ["${", "$("] : ["$", "`", "%H", "%S/"]
+        let expands = marks.contains { source.replacing("\\$", with: "").contains($0 as String) }
         if expands, source.trimmed.first != "'" {
             return "systemd does not expand \(label): write the result, or single-quote a literal"
         }

@@ -2,7 +2,6 @@
 // Belongs here: reading NAME=HOST, and the text of martlet.env. Never here: files (ClusterFolder.swift).
 
 internal import Etcd
-internal import Member
 internal import Offline
 internal import Settings
 
@@ -125,7 +124,7 @@ struct MemberPlan: Equatable {
             ETCD_NAME=\(name)
             ETCD_DATA_DIR=/var/lib/martlet/member
             ETCD_MARTLET_MEMBERS=\(Self.list(members))
-            ETCD_INITIAL_CLUSTER_TOKEN=\(token.shellWord)
+            ETCD_INITIAL_CLUSTER_TOKEN=\(EnvironmentFile.quoted(token))
 
             ETCD_LISTEN_CLIENT_URLS=\(listening(.https, client.port))
             ETCD_ADVERTISE_CLIENT_URLS=\(client)

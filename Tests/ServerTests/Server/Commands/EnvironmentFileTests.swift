@@ -65,7 +65,7 @@ import Testing
         ("write ETCD_DATA_DIR", ["--data-dir=secret", "data-dir=/x"]),
         ("does not expand", ["ETCD_A=$(hostname)", #"ETCD_A="/x/${ETCD_NAME}""#]),
         ("does not expand", ["ETCD_A=$HOSTNAME", "ETCD_A=`hostname`", "ETCD_A=%H"]),
-        ("does not expand", [#"DAEMON_ARGS="--name $HOSTNAME""#]),
+        ("does not expand", [#"DAEMON_ARGS="--name $HOSTNAME""#, "ETCD_A=/x$H"]),
         ("a stray quote", ["ETCD_A=/x\"", "ETCD_A=/x;", "ETCD_A=/x ; old"]),
         ("has no effect", ["Environment=ETCD_A=secret", "declare -x ETCD_A=1", "etcd_a=1"]),
         ("is a flag", ["--data-dir secret", "data-dir: secret"]),
@@ -98,6 +98,11 @@ import Testing
         #expect(EnvironmentFile.errors(inValuesOf: environment).isEmpty)
     }
 
+    @Test(arguments: ["", "a-1", "it's", "a #b", #"a\b$c"#, #"'"$x\"#])
+    func aQuotedValueIsReadUnchanged(value: String) {
+        aValidFileHasNoErrors(text: "ETCD_A=\(EnvironmentFile.quoted(value))", value: value)
+    }
+
     @Test func argumentsAreSplitOutsideQuotes() {
         #expect(EnvironmentFile.words(of: " --a 'b c'\t--d=\"e f\"") == ["--a", "b c", "--d=e f"])
         #expect(EnvironmentFile.words(of: #"a\ b "o'b" '' "#) == ["a b", "o'b", ""])
@@ -105,6 +110,7 @@ import Testing
 
     @Test func settingAVariableKeepsAllOtherLines() {
         #expect(EnvironmentFile.setting("A", to: "3", in: "A='1' USER=root") == nil)
+        #expect(EnvironmentFile.setting("A", to: "3", in: "A='1' # hosts") == nil)
         #expect(
             EnvironmentFile.setting("A", to: "2", in: "#A=0\n\nexport A=1\nAB=1\n")
                 == "#A=0\n\nexport A=2\nAB=1\n")
