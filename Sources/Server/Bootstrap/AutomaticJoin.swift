@@ -17,6 +17,7 @@ final class AutomaticJoin: Sendable {
     private let configuration: Configuration
     private let peerRequests: PeerRequests
     private let logger: Logger
+    private let namesakeWarning: RateLimitedWarning
     /// The data directory, for error messages.
     private let path: String
     /// Triggered when a bootstrap request is accepted, which ends the polling.
@@ -54,6 +55,7 @@ final class AutomaticJoin: Sendable {
         peerRequests = PeerRequests(client: quietClient, gate: gate)
         self.configuration = configuration
         self.logger = logger
+        namesakeWarning = RateLimitedWarning(logger)
         path = directory.path
     }
 
@@ -146,8 +148,22 @@ final class AutomaticJoin: Sendable {
         }
         reasons += observation.reasons
         for index in observation.running {
-            guard let member = responses[index].response else { continue }
             let target = targets[index]
+            guard var member = responses[index].response,
+                let rows = peerRequests.members(at: target)
+            else {
+                reasons.append("\(target) did not send its member list")
+                continue
+            }
+            var request = request
+            let namesakes = rows.filter { $0.name == request.name }
+            if !namesakes.isEmpty,
+                !rows.flatMap(\.peerURLs).contains(where: request.peerURLs.contains)
+            {
+                request.peerURLs = ownURLs(among: namesakes) ?? request.peerURLs
+                // The challenge may have expired during the lookups.
+                member.challenge = (peerRequests.probe(at: target) ?? member).challenge
+            }
             switch ClusterSearch.JoinOutcome(
                 peerRequests.propose(.joinRequest, request, at: target, member), of: member)
             {
@@ -161,6 +177,26 @@ final class AutomaticJoin: Sendable {
             }
         }
         return nil
+    }
+
+    /// The URLs of the member with this name and addresses, which this process replaces; nil if there is none.
+    ///
+    /// An address alone must not select the member, because stale DNS may give its address to a different one.
+    private func ownURLs(among namesakes: [WireMember]) -> [String]? {
+        let own = namesakes.first { row in
+            let listed = row.peerURLs.compactMap(EndpointURL.init(valid:))
+            let lookup = SystemResolver().hostLookup(retryingWith: logger)
+            return Set(configuration.initialAdvertisePeerURLs.spelled(as: listed, lookup: lookup))
+                == Set(listed)
+        }
+        let row = own ?? namesakes[0]
+        namesakeWarning.log(
+            own == nil
+                ? "a member at another address has this name; if it is gone, run \"etcdctl member remove\""
+                : "rejoining at the listed spelling of this peer URL; \"etcdctl member update\" changes it",
+            ["member": "\(row.id.idText)", "listed": "\(row.peerURLs.joined(separator: ","))"],
+            at: MonotonicClock.now)
+        return own?.peerURLs
     }
 
     /// Sends the StatefulSet's replica count to the cluster, whose leader may not have polled it yet.
