@@ -310,15 +310,16 @@ final class PeerNetwork: @unchecked Sendable {
     /// Periodically measures the round-trip time and clock offset of each peer.
     private func probe() -> RepeatedTask {
         let interval = TimeAmount.milliseconds(PeerProbe.intervalMilliseconds)
+        let endpointsWarning = RateLimitedWarning(logger)
         return loop.scheduleRepeatedTask(
             initialDelay: .milliseconds(PeerProbe.intervalMilliseconds / 10), delay: interval
         ) { [weak self] _ in
             self?.publishView()
             self?.examineAgain()
             if let reason = ServiceEndpoints.current?.takeFailure() {
-                self?.logger.warning(
+                endpointsWarning.log(
                     "cannot read the Service's endpoints; peers are resolved through DNS, which may be out of date",
-                    metadata: ["reason": "\(reason)"])
+                    ["reason": "\(reason)"], at: MonotonicClock.now)
             }
             self?.clocks.keep(only: self?.links.filter(\.log.isConnected).map(\.member) ?? [])
             for link in self?.links ?? [] {
