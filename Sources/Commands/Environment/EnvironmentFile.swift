@@ -175,7 +175,9 @@ extension EnvironmentStatement {
             return "\(label) has a stray quote or semicolon: remove it, or quote the whole value"
         }
         let isSecret = label.contains("SECRET") || label.contains("PASSWORD")
-        let marks = isSecret ? ["${", "$("] : ["$", "`", "%H", "%S/"]
+        let marks =
+            isSecret && !"$`".contains(value.first ?? " ")
+            ? ["${", "$("] : ["$", "`", "%H", "%S/"]
         let expands = marks.contains { source.replacing("\\$", with: "").contains($0 as String) }
         if expands, source.trimmed.first != "'" {
             return "systemd does not expand \(label): write the result, or single-quote a literal"

@@ -93,6 +93,12 @@ import Testing
         #expect(EnvironmentFile.errors(inValuesOf: ["ETCD_NAME": "a\r\n"]).count == 1)
     }
 
+    @Test(arguments: [("$SECRET", 1), ("`cat /x`", 1), ("ab$cd", 0), ("'$ab'", 0)])
+    func aSecretThatIsAnExpansionIsReported(value: String, count: Int) {
+        let text = "AWS_SECRET_ACCESS_KEY=\(value)\n"
+        #expect(EnvironmentFile.errors(in: text, of: "file").count == count)
+    }
+
     @Test func valuesThatOnlyResembleCommentsAreAccepted() {
         let environment = ["ETCD_NAME": "#a#b", "ETCD_DISCOVERY_PASSWORD": "a #b", "PS1": "# "]
         #expect(EnvironmentFile.errors(inValuesOf: environment).isEmpty)
