@@ -58,7 +58,7 @@ extension ClusterFolder {
             if file.hasSuffix("env"), stat(file, &former) == 0 {
                 // Settings may hold secrets, so they keep their permissions. Only root can keep any owner.
                 if chown(scratch, geteuid() == 0 ? former.st_uid : geteuid(), former.st_gid) != 0 {
-                    Console.warn("martlet: \(file) cannot keep its group \(former.st_gid)")
+                    Console.warn("martlet: \(file) is no longer readable by group \(former.st_gid)")
                     former.st_mode &= ~0o070
                 }
                 chmod(scratch, former.st_mode & 0o777)
