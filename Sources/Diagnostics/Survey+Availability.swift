@@ -136,10 +136,16 @@ extension Survey {
                     "Start it at that URL, or remove it with \"etcdctl member remove \(member.row.id.idText)\"."
             )
         }
+        let hasSuccessor = members.contains {
+            $0.name == member.name && $0.row.isLearner && $0.report != nil
+        }
+        let removal =
+            "A learner with the same name runs at another peer URL. If it replaces this member, run "
+            + "\"etcdctl member remove \(member.row.id.idText)\"."
         return Finding(
             .memberDown, .degradation,
             "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
-            evidence: evidence, fix: fault.advice(forPeer: member.name))
+            evidence: evidence, fix: hasSuccessor ? removal : fault.advice(forPeer: member.name))
     }
 
     /// - Parameter isExplained: whether a broken link is reported, which explains a member without a leader.

@@ -17,7 +17,6 @@ final class AutomaticJoin: Sendable {
     private let configuration: Configuration
     private let peerRequests: PeerRequests
     private let logger: Logger
-    private let namesakeWarning: RateLimitedWarning
     /// The data directory, for error messages.
     private let path: String
     /// Triggered when a bootstrap request is accepted, which ends the polling.
@@ -55,7 +54,6 @@ final class AutomaticJoin: Sendable {
         peerRequests = PeerRequests(client: quietClient, gate: gate)
         self.configuration = configuration
         self.logger = logger
-        namesakeWarning = RateLimitedWarning(logger)
         path = directory.path
     }
 
@@ -148,22 +146,8 @@ final class AutomaticJoin: Sendable {
         }
         reasons += observation.reasons
         for index in observation.running {
+            guard let member = responses[index].response else { continue }
             let target = targets[index]
-            guard var member = responses[index].response,
-                let rows = peerRequests.members(at: target)
-            else {
-                reasons.append("\(target) did not send its member list")
-                continue
-            }
-            var request = request
-            let namesakes = rows.filter { $0.name == request.name }
-            if !namesakes.isEmpty,
-                !rows.flatMap(\.peerURLs).contains(where: request.peerURLs.contains)
-            {
-                request.peerURLs = ownURLs(among: namesakes) ?? request.peerURLs
-                // The challenge may have expired during the lookups.
-                member.challenge = (peerRequests.probe(at: target) ?? member).challenge
-            }
             switch ClusterSearch.JoinOutcome(
                 peerRequests.propose(.joinRequest, request, at: target, member), of: member)
             {
@@ -177,26 +161,6 @@ final class AutomaticJoin: Sendable {
             }
         }
         return nil
-    }
-
-    /// The URLs of the member with this name and addresses, which this process replaces; nil if there is none.
-    ///
-    /// An address alone must not select the member, because stale DNS may give its address to a different one.
-    private func ownURLs(among namesakes: [WireMember]) -> [String]? {
-        let own = namesakes.first { row in
-            let listed = row.peerURLs.compactMap(EndpointURL.init(valid:))
-            let lookup = SystemResolver().hostLookup(retryingWith: logger)
-            return Set(configuration.initialAdvertisePeerURLs.spelled(as: listed, lookup: lookup))
-                == Set(listed)
-        }
-        let row = own ?? namesakes[0]
-        namesakeWarning.log(
-            own == nil
-                ? "a member at another address has this name; if it is gone, run \"etcdctl member remove\""
-                : "rejoining at the listed spelling of this peer URL; \"etcdctl member update\" changes it",
-            ["member": "\(row.id.idText)", "listed": "\(row.peerURLs.joined(separator: ","))"],
-            at: MonotonicClock.now)
-        return own?.peerURLs
     }
 
     /// Sends the StatefulSet's replica count to the cluster, whose leader may not have polled it yet.
@@ -229,5 +193,12 @@ final class AutomaticJoin: Sendable {
                 "cluster": "\(stored.identity.clusterID.idText)",
                 "member": "\(stored.identity.member.idText)",
             ])
+        // Equal addresses do not replace a member: if resolvers disagree, two live processes would evict each other.
+        for row in stored.peers
+        where row.name == configuration.name && row.member != stored.identity.member {
+            logger.warning(
+                "a member at another peer URL has this name. If it is gone, run: etcdctl member remove \(row.id.idText)"
+            )
+        }
     }
 }

@@ -26,12 +26,6 @@ package struct PeerRequests {
         return bytes.flatMap { ParticipantResponse(valid: $0) }
     }
 
-    /// The member list of the running member at `target`; nil if there is no response.
-    func members(at target: MemberSeeds.Target) -> [WireMember]? {
-        client.sendRequest(target.url, at: target.address, .bootstrapRequest, [])
-            .flatMap { BootstrapResponse(valid: $0)?.members }
-    }
-
     /// Sends a request that is authenticated against the participant's challenge; nil if there is no response.
     package func sendRequest(
         _ kind: PeerFrame, _ content: [UInt8], at target: MemberSeeds.Target,
