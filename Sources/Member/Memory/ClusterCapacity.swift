@@ -21,7 +21,7 @@ extension MemberCapacity {
     }
 }
 
-/// The last capacity that each peer announced; kept while a peer is down, because it must later apply every batch.
+/// The last capacity that each peer announced, including peers that are down, which must later apply every batch.
 struct ClusterCapacity {
     private let own: MemoryBudget
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []

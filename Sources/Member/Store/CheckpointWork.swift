@@ -30,7 +30,7 @@ package final class CheckpointWork: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `shared`; all other state is confined to the worker thread.
     /// The event that wakes the worker before the next periodic check.
     private enum Awaited {
-        /// No event: the last attempt wrote nothing, and the retry waits for a periodic check.
+        /// No event: the last attempt did not complete, and the retry waits for a periodic check.
         case nothing
         /// Enough pages have changed to make a checkpoint due.
         case pages
@@ -269,7 +269,7 @@ package final class CheckpointWork: @unchecked Sendable {
         withShared { $0.awaited = running == nil ? .nothing : .intent }
     }
 
-    /// Starts a checkpoint and queues its intent; returns nil if there is nothing to write or no space.
+    /// Starts a checkpoint and queues its intent; returns nil if it is empty or superseded, or lacks space.
     private func beginWithIntent() throws(StorageError) -> Checkpoint? {
         guard let begun = try pages.beginCheckpoint() else {
             trend = LoadTrend()
@@ -353,7 +353,7 @@ package final class CheckpointWork: @unchecked Sendable {
         notify(.logReleased(before: LogIndex(log.firstIndex)))
     }
 
-    // Checkpoints that hit a full disk or a corrupt page are retried; other database file errors are fatal.
+    // A checkpoint is retried after a corrupt page or a transient error, such as a full disk. Other errors are fatal.
     private func note(_ error: StorageError, hasIntent: Bool = false) {
         report(.failed(error))
         withSpace { $0.failed(error, hasIntent: hasIntent) }

@@ -21,7 +21,7 @@ struct PageBatches {
     /// Oldest first.
     private var batches: Deque<PageBatch> = []
     private(set) var publishedCount = 0
-    /// A measure of the work for the next `merge`: the batches published since the last one, plus their pages.
+    /// A measure of the work for the next `merge`: the batches published since the last merge, plus their pages.
     private var unmergedCount = 0
 
     init(from state: StoreState) {
