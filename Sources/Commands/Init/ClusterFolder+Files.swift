@@ -58,8 +58,8 @@ extension ClusterFolder {
             if file.hasSuffix("env"), stat(file, &former) == 0 {
                 // Settings may hold secrets, so they keep their permissions. Only root can keep any owner.
                 if chown(scratch, geteuid() == 0 ? former.st_uid : geteuid(), former.st_gid) != 0 {
-                    Console.warn("martlet: \(file) is no longer readable by group \(former.st_gid)")
-                    former.st_mode &= ~0o070
+                    Console.warn("martlet: \(file) no longer belongs to group \(former.st_gid)")
+                    former.st_mode = former.st_mode & ~0o070 | (former.st_mode & 0o007) << 3
                 }
                 chmod(scratch, former.st_mode & 0o777)
             } else if !file.hasSuffix(".key") {
