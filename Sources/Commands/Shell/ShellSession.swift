@@ -174,7 +174,7 @@ final class ShellSession {
 
     private func members() throws(CommandError) -> [WireMember] {
         // A MemberList response is decoded as a `BootstrapResponse`, ignoring the fields that are not needed.
-        let request = MemberListRequest.with { $0.linearizable = true }
+        let request = MemberListRequest.with { $0.linearizable = !isLocal }
         return (try connection.call(.memberList, request) as BootstrapResponse).members
     }
 
