@@ -90,6 +90,7 @@ def test_in_a_browser(tmp_path):
         cluster.members[1].kill()
         wait_until(lambda: "n1 crashed" in browser.text() and "n1 is down" in browser.text(), "the failure")
         assert browser.evaluate("document.querySelectorAll('#picture line.bad').length") == 2
+        assert browser.evaluate("getComputedStyle(document.querySelector('td .figure')).whiteSpace") == "nowrap"
         backgrounds = set()
         for width in 1100, 360:
             for scheme in "light", "dark":

@@ -72,6 +72,7 @@ extension StatusPage {
         table { width: 100%; border-collapse: collapse; font-size: 14px; }
         th, td { padding: 6px 10px 6px 0; text-align: left; vertical-align: top; }
         td { border-top: 1px solid var(--line); }
+        .figure { white-space: nowrap; }
         td:first-child, td:last-child { overflow-wrap: anywhere; }
         @media (max-width: 900px) { .cluster { grid-template-columns: 1fr; } }
         @media (max-width: 640px) {

@@ -38,7 +38,10 @@ extension StatusPage {
         const tone = member => member.working ? "good" : member.release ? "warn" : "bad";
 
         function table(id, titles, rows) {
-          const cell = (content, column) => html("td", {"data-title": titles[column]}, content);
+          const parts = content => typeof content !== "string" ? [content] :
+            content.split(/(\b\d[\d.,:]*\s(?:[kMGT]?B|[mµ]?s|min|h|days?|[AP]M)\b)/)
+              .map((part, index) => index % 2 ? html("span", {class: "figure"}, part) : part);
+          const cell = (content, column) => html("td", {"data-title": titles[column]}, ...parts(content));
           show(id, html("tr", {}, ...titles.map(title => html("th", {scope: "col"}, title))),
             ...rows.map(row => html("tr", {}, ...row.map(cell))));
         }
@@ -98,7 +101,7 @@ extension StatusPage {
               member.certificate_expiry ? left > 0 ? `${span(left)} left` : "expired" : "–", member.release];
           }));
           if (!status.leader_changes.length) {
-            return show("changes", html("caption", {}, "None since the members started."));
+            return show("changes", html("caption", {}, "None recorded."));
           }
           table("changes", ["Time", "Leader", "Outage", "Cause"], status.leader_changes.slice(0, 5).map(change => [
             new Date(change.time).toLocaleString(), `${change.from} → ${change.to}`, `${number(change.outage_ms)} ms`,
