@@ -22,10 +22,11 @@ enum CheckCommand {
                 file, so the member may be running. The exit status is 0 if there are at most warnings, 1 if a file
                 has an error, and 2 if a setting has.
                 """,
-            fileCount: 0, flags: [], shared: FlagTable.all.map(\.name)),
+            fileCount: 0, flags: [OutputFormat.flag], shared: FlagTable.all.map(\.name)),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let format = try OutputFormat(flags)
         let given = LocalMember(
             source: flags.sharedArguments.isEmpty ? "the defaults" : "the command line",
             arguments: flags.sharedArguments, environment: ProcessArguments.environment,
@@ -33,10 +34,18 @@ enum CheckCommand {
         let member = flags.sharedArguments.isEmpty ? LocalMember.find() ?? given : given
         let syntaxErrors =
             member.service?.errors ?? EnvironmentFile.errors(inValuesOf: member.environment)
+        func finish(name: String?, errors: [String], warnings: [String]) throws(CommandError) {
+            try format.finish([
+                ("valid", JSON(errors.isEmpty)), ("name", JSON(name)),
+                ("source", JSON(member.source)),
+                ("errors", JSON(strings: errors)), ("warnings", JSON(strings: warnings)),
+            ])
+        }
         let loaded: (configuration: Configuration, warnings: [String])
         do throws(ConfigurationError) {
             loaded = try member.load()
         } catch {
+            try finish(name: nil, errors: ["\(error)"] + syntaxErrors, warnings: [])
             throw .usage((["\(member.source): \(error)"] + syntaxErrors).joined(separator: "; "))
         }
         member.enterDirectory()
@@ -58,12 +67,13 @@ enum CheckCommand {
             service.run()
             (errors, warnings) = (errors + service.errors, warnings + service.warnings)
         }
-        for warning in warnings { Console.printLine(RowText.line("warning: \(warning)")) }
-        for error in errors { Console.printLine(RowText.line("error: \(error)")) }
+        try finish(name: loaded.configuration.name, errors: errors, warnings: warnings)
+        for warning in warnings { format.printLine(RowText.line("warning: \(warning)")) }
+        for error in errors { format.printLine(RowText.line("error: \(error)")) }
         guard errors.isEmpty else {
             throw .refused("\(member.source): \(Units.count(errors.count, "error"))")
         }
-        Console.printLine(
+        format.printLine(
             RowText.line(
                 "the configuration of \(loaded.configuration.name) from \(member.source) is valid"))
     }
