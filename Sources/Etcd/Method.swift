@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes, archive
+    case query, format, report, changes, archive, scale, bundle
 
     /// The HTTP/2 `:path` of the method.
     package var path: String {
@@ -81,6 +81,8 @@ package enum Method: Int, CaseIterable, Sendable {
         case .report: "/martletpb.Status/Report"
         case .changes: "/martletpb.History/Changes"
         case .archive: "/martletpb.History/Archive"
+        case .scale: "/martletpb.Cluster/Scale"
+        case .bundle: "/martletpb.Status/Bundle"
         }
     }
 
@@ -107,7 +109,7 @@ package enum Method: Int, CaseIterable, Sendable {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
             .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
-            .archive:
+            .archive, .scale, .bundle:
             64 << 10
         default: nil
         }

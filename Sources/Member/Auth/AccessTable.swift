@@ -59,7 +59,8 @@ extension Method {
         case .report: AccessRule(requirement: .user, stage: .onArrival)
         case .hash, .hashKV, .snapshot, .query:
             AccessRule(requirement: .root, stage: .onArrivalAndReading)
-        case .defragment, .moveLeader, .downgrade: AccessRule(requirement: .root, stage: .onArrival)
+        case .defragment, .moveLeader, .downgrade, .scale, .bundle:
+            AccessRule(requirement: .root, stage: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:
             AccessRule(requirement: .root, stage: .onExecution)

@@ -73,6 +73,7 @@ enum AuditSubject {
         case .hashKV: json.number("revision", try HashKVRequest(decoding: message).revision)
         case .format:
             json.number("version", Int64(clamping: try FormatRequest(decoding: message).version))
+        case .scale: json.number("size", try DeclareMembersRequest(decoding: message).count)
         case .archive:
             json.number("action", Int64(try ArchiveRequest(decoding: message).action.rawValue))
         case .changes:
@@ -88,7 +89,7 @@ enum AuditSubject {
         // These methods have no fields to log.
         case .report, .leaseLeases, .memberList, .status, .defragment, .hash, .snapshot, .downgrade,
             .authEnable, .authDisable, .authStatus, .userList, .roleList, .healthCheck,
-            .healthWatch, .healthList:
+            .healthWatch, .healthList, .bundle:
             break
         }
         return json.bytes

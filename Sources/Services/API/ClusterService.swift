@@ -2,6 +2,7 @@
 // Belongs here: validating URLs, listing members. Never here: whether a change is allowed (Executor+Cluster.swift).
 // Source: Rules.md K1, K2, K7; etcd's rpctypes/error.go, ErrGRPCMemberBadURLs.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -23,7 +24,7 @@ final class ClusterService {
     var handlers: [Method: MethodHandler] {
         [
             .memberList: MethodHandler(list), .memberAdd: MethodHandler(add),
-            .memberUpdate: MethodHandler(update),
+            .memberUpdate: MethodHandler(update), .scale: MethodHandler(scale),
             .memberRemove: MethodHandler(by: replicaClient) { .memberRemove($0) },
             .memberPromote: MethodHandler(by: replicaClient) { .memberPromote($0) },
         ]
@@ -67,6 +68,22 @@ final class ClusterService {
         var request = request
         request.peerURLs = try Self.peerURLs(request.peerURLs)
         try replicaClient.submit(call, .memberUpdate(request), message.count)
+    }
+
+    /// Sets the desired cluster size, or only reads it if the count is negative.
+    private func scale(
+        _ call: any ServiceCall, _ request: DeclareMembersRequest, _ message: [UInt8]
+    ) throws(CallFailure) {
+        // A leader on an older release would close the forwarding connection, failing all requests in flight.
+        guard context.limits.hasAutomaticMembership, !context.status.hasMemberWithoutV2 else {
+            throw CallFailure(
+                RPCStatus(
+                    .failedPrecondition, "a desired size needs --martlet-members on all members"))
+        }
+        guard request.count <= ClusterLimits.membersMax else { throw CallFailure(.notCapable) }
+        // The other fields are reserved for the members themselves.
+        try replicaClient.submit(
+            call, .declareMembers(.with { $0.count = request.count }), message.count)
     }
 
     /// Validates peer URLs, then sorts and deduplicates them, so that lists of the same URLs compare equal.

@@ -22,6 +22,8 @@ package final class LoopContext {
     let memoryQueue: MemoryQueue
     /// Builds an encoded `ClusterReport` and calls back with it in a later turn; nil if reports are unsupported.
     package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
+    /// Builds an encoded `MemberBundle`; nil if bundles are unsupported.
+    package var bundle: (() -> [UInt8])?
     /// The cluster ID as text, which every API v2 response carries.
     package private(set) lazy var clusterIDText = identity.clusterID.idText
 
@@ -101,6 +103,8 @@ package struct RouterLimits: Sendable {
     package var snapshotFormat: SnapshotFormat
     /// The directory or bucket of the continuous backup; empty for none.
     package var archiveLocation = ""
+    /// Whether members join and leave by themselves; a desired cluster size has no effect otherwise.
+    package var hasAutomaticMembership = false
     /// Reported by Status and /version.
     package var version: String
 

@@ -29,7 +29,7 @@ final class MaintenanceService {
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
             .format: MethodHandler(by: replicaClient) { .format($0) },
-            .report: MethodHandler(report),
+            .report: MethodHandler(report), .bundle: MethodHandler(bundle),
         ]
     }
 
@@ -42,6 +42,11 @@ final class MaintenanceService {
             }
             replicaClient.complete(call, message)
         }
+    }
+
+    private func bundle(_ call: any ServiceCall) throws(CallFailure) {
+        guard let bundle = context.bundle else { throw CallFailure(.notCapable) }
+        try reads.pacer.respond(to: call) { bundle() }
     }
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {

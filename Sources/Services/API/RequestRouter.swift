@@ -120,7 +120,7 @@ package final class RequestRouter {
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
         switch method {
         // Health checks are deliberately not listed here, so that load balancers exclude learners.
-        case .status, .snapshot, .report: return
+        case .status, .snapshot, .report, .bundle: return
         case .query:
             let request: QueryRequest = try MethodHandler.decode(message, for: method)
             guard request.isLocal else { throw CallFailure(.notSupportedForLearner) }

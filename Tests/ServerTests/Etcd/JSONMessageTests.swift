@@ -264,7 +264,8 @@ struct JSONMessageTests {
         for method in Method.allCases {
             let isServed = paths.contains(method.path)
             let isRPCOnly =
-                [.rangeStream, .query, .format, .report, .changes, .archive].contains(method)
+                [.rangeStream, .query, .format, .report, .changes, .archive, .scale, .bundle]
+                .contains(method)
                 || method.path.hasPrefix("/grpc.health.v1.Health/")
             #expect(isServed != isRPCOnly, "\(method)")
         }
