@@ -21,9 +21,15 @@ public func runMartlet() -> Never {
         runCommand(&arguments)
     }
     let outcome: Configuration.Outcome
+    var file: (path: String, text: String)?
     do throws(ConfigurationError) {
         outcome = try Configuration.load(
-            arguments: arguments, environment: ProcessArguments.environment)
+            arguments: arguments, environment: ProcessArguments.environment
+        ) { (path) throws(ConfigurationError) in
+            let text = try ConfigurationFile.read(path)
+            file = (path, text)
+            return text
+        }
     } catch {
         Console.warn("martlet: \(error)")
         exit(2)
@@ -36,7 +42,9 @@ public func runMartlet() -> Never {
         Console.printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full())
         Console.finish(0)
     case .run(let configuration, let warnings):
-        runServer(configuration, warnings, isCalledEtcd: isEtcd(program))
+        runServer(
+            ProcessSettings(configuration, arguments: arguments, file: file), warnings,
+            isCalledEtcd: isEtcd(program))
     }
 }
 

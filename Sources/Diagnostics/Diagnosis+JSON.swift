@@ -38,7 +38,7 @@ extension Diagnosis {
             ("name", JSON(member.name)), ("id", JSON(member.row.id.idText)),
             ("role", JSON(role(of: member))),
             ("condition", JSON(condition(of: member))),
-            ("working", JSON(survey.isFollowing(member) && !survey.isLagging(member))),
+            ("working", JSON(survey.isWorking(member))),
             ("peer_urls", JSON(strings: member.row.peerURLs)),
             ("client_urls", JSON(strings: member.row.clientURLs)),
         ]
@@ -69,11 +69,12 @@ extension Diagnosis {
     }
 
     private func json(_ link: LinkReport) -> JSON {
-        JSON([
-            ("to", JSON(link.member.idText)), ("connected", JSON(link.isConnected)),
+        let isWorking = link.isConnected && !link.isUnresponsive
+        return JSON([
+            ("to", JSON(link.member.idText)), ("connected", JSON(isWorking)),
             (
                 "round_trip_ms",
-                JSON(link.isConnected ? link.roundTripMicroseconds.milliseconds : nil)
+                JSON(isWorking ? link.roundTripMicroseconds.milliseconds : nil)
             ),
             ("error", JSON(link.failure.isEmpty ? nil : link.failure)),
         ])

@@ -3,6 +3,7 @@
 
 internal import Etcd
 internal import Formatting
+internal import Member
 
 /// Something that an operator should act on.
 package struct Finding {
@@ -14,6 +15,9 @@ package struct Finding {
         case memberDown = "member-down"
         case partition
         case peerRejected = "peer-rejected"
+        case peerURL = "peer-url"
+        case newConnections = "new-connections"
+        case restartBlocked = "restart-blocked"
         case clientURL = "client-url"
         case clone, flapping, learner, lagging, hung, corruption
         case diskFull = "disk-full"
@@ -88,6 +92,7 @@ package struct Diagnosis {
                 !isBackupFailing || !$0.evidence[0].contains("backup")
             }
         }
+        all += survey.restartFindings
         for index in all.indices {
             all[index].evidence = all[index].evidence.map(survey.addingMemberNames)
         }
@@ -157,6 +162,9 @@ extension MemberReport {
             ? "adaptive\(threshold) (fast failover), \(heartbeat)"
             : "fixed election timeout of \(electionMilliseconds) ms (fast failover is off), \(heartbeat)"
     }
+
+    /// The data directory for a command that is to be pasted; older releases do not report it.
+    var dataDirectoryWord: String { dataDirectory.isEmpty ? "DIR" : dataDirectory.shellWord }
 
     package var isEtcd: Bool { release.hasPrefix("etcd") }
 

@@ -79,6 +79,12 @@ package struct MemberReport: FieldMessage {
     package var archive: ArchiveProgress?
     /// The round of the request that this report responds to; 0 in an unsolicited report of archive progress.
     package var round: UInt64 = 0
+    /// Nil if the member's release makes no restart checks.
+    package var restart: RestartReport?
+    /// An absolute path.
+    package var dataDirectory = ""
+    /// The peer URLs that the member is configured with, which the member list may lack.
+    package var advertisedURLs: [String] = []
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
         (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
@@ -141,6 +147,9 @@ package struct MemberReport: FieldMessage {
         try fields.field(40, &memoryLimitBytes)
         try fields.field(41, &memoryShortages)
         try fields.field(42, &archive)
+        try fields.field(43, &restart)
+        try fields.field(44, &dataDirectory)
+        try fields.field(45, &advertisedURLs)
     }
 }
 
@@ -163,6 +172,10 @@ package struct LinkReport: FieldMessage {
     package var disconnects: Int64 = 0
     /// The peer URL of a second process that claimed to be the other member in the last minute.
     package var cloneURL = ""
+    /// The unlisted peer URL with which the other member recently tried to connect.
+    package var unlistedURL = ""
+    /// Whether the connection for forwarded requests is down.
+    package var lacksForwarding = false
 
     package init(member: UInt64 = 0, isConnected: Bool = false) {
         (self.member, self.isConnected) = (member, isConnected)
@@ -182,6 +195,8 @@ package struct LinkReport: FieldMessage {
         try fields.field(8, &isUnresponsive)
         try fields.field(9, &disconnects)
         try fields.field(10, &cloneURL)
+        try fields.field(11, &unlistedURL)
+        try fields.field(12, &lacksForwarding)
     }
 }
 
@@ -228,6 +243,9 @@ package struct LeaderChange: FieldMessage {
     /// Why leadership was transferred; only the former leader knows that.
     package var reason = ""
     package var outageMilliseconds: Int64 = 0
+    /// The members' names at that time, since they may be removed later.
+    package var formerName = ""
+    package var leaderName = ""
 
     package static var empty: Self { Self() }
 
@@ -240,6 +258,8 @@ package struct LeaderChange: FieldMessage {
         try fields.field(5, &cause)
         try fields.field(6, &reason)
         try fields.field(7, &outageMilliseconds)
+        try fields.field(8, &formerName)
+        try fields.field(9, &leaderName)
     }
 }
 

@@ -1,4 +1,4 @@
-// Survey+Availability.swift: findings about the quorum, members that are down or lag, and the network between them.
+// Survey+Availability.swift: findings about the quorum, and members that are down or lag.
 // Belongs here: these rules and their messages. Never here: storage, certificates and settings.
 
 internal import Etcd
@@ -8,8 +8,9 @@ extension Survey {
     var availabilityFindings: [Finding] {
         guard !members.isEmpty else { return [allUnreachable] }
         var findings = [lostQuorum, differentClusters].compactMap { $0 }
-        findings += members.filter { $0.report == nil && !isConnected($0) }.map(down)
-        let broken = brokenLinks
+        findings += members.filter { $0.report == nil && !isConnected($0) && moved($0) == nil }.map(
+            down)
+        let broken = members.compactMap(moved) + brokenLinks
         findings += broken
         findings += members.compactMap { lagging($0, isExplained: !broken.isEmpty) }
         findings += members.compactMap(clientURL)
@@ -23,7 +24,9 @@ extension Survey {
 
     private var allUnreachable: Finding {
         let faults = strayFailures.map(ConnectionFault.init)
-        let fault = faults.first(where: \.isListening) ?? faults.first ?? .other
+        let fault =
+            faults.first { $0 == .clock } ?? faults.first(where: \.isListening) ?? faults.first
+            ?? .other
         return Finding(
             .unreachable, .critical, "No member could be asked.",
             evidence: fault == .localFile ? Array(strayFailures.prefix(1)) : strayFailures,
@@ -34,7 +37,11 @@ extension Survey {
 
     private var lostQuorum: Finding? {
         guard tolerance < 0 else { return nil }
-        let present = voters.filter { $0.report != nil || isConnected($0) }
+        // A member whose certificate is rejected, or that has moved, still has its data.
+        let present = voters.filter {
+            $0.report != nil || isConnected($0) || moved($0) != nil
+                || outage(of: $0).fault == .certificate
+        }
         let missing = voters.filter { $0.report == nil && !isConnected($0) }.map(\.name)
         var evidence = [
             "\(present.count) of \(Units.count(voters.count, "voter")) responded, and a quorum is \(quorum)."
@@ -62,6 +69,7 @@ extension Survey {
             ($0.report.lastTerm, $0.report.lastIndex) > ($1.report.lastTerm, $1.report.lastIndex)
         }
         let best = ranked.first?.name ?? "the member with the newest data"
+        let directory = ranked.first?.report.dataDirectoryWord ?? "DIR"
         evidence += ranked.enumerated().map { index, member in
             let report = member.report
             return
@@ -72,8 +80,8 @@ extension Survey {
             .quorumLost, .critical, "The quorum is lost, so writes fail.", evidence: evidence,
             fix:
                 "Bring back \(missing.joined(separator: " or ")) on its own data. Only if a majority is permanently "
-                + "lost, stop \(best) and run \"martlet recover --data-dir=DIR\" on it: see \"Quorum loss\" in "
-                + "Troubleshooting.md."
+                + "lost, stop \(best) and run \"martlet recover --data-dir=\(directory)\" on it: see \"Quorum loss\" "
+                + "in Troubleshooting.md."
         )
     }
 
@@ -111,8 +119,8 @@ extension Survey {
             "\($0.from) is connected to it, but gets no response."
         }
         evidence += member.clientFailure.map { ["this command: \($0)"] } ?? []
-        let faults = peers.map { ConnectionFault($0.link.failure) }
-        let client = member.clientFailure.map(ConnectionFault.init)
+        let faults = peers.map { ConnectionFault($0.link.failure).ofSilentMember }
+        let client = member.clientFailure.map { ConnectionFault($0).ofSilentMember }
         // If peers are connected to the member, it is running but unresponsive, whatever its client port does.
         let unresponsive: ConnectionFault? =
             links.contains(where: \.link.isConnected) ? .timedOut : nil
@@ -141,11 +149,12 @@ extension Survey {
         }
         let removal =
             "A learner with the same name runs at another peer URL. If it replaces this member, run "
-            + "\"etcdctl member remove \(member.row.id.idText)\"."
+            + "\"etcdctl member remove \(member.row.id.idText)\". Otherwise: "
         return Finding(
             .memberDown, .degradation,
             "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
-            evidence: evidence, fix: hasSuccessor ? removal : fault.advice(forPeer: member.name))
+            evidence: evidence,
+            fix: (hasSuccessor && tolerance >= 0 ? removal : "") + fault.advice(forPeer: member))
     }
 
     /// - Parameter isExplained: whether a broken link is reported, which explains a member without a leader.
@@ -187,62 +196,9 @@ extension Survey {
             .clientURL, .risk,
             "\(member.name) is running, but its client URL cannot be used from here.",
             evidence: [failure],
-            fix: fault == .certificate || fault == .login
+            fix: [.certificate, .login, .clock].contains(fault)
                 ? fault.adviceForClient
                 : "Compare its --advertise-client-urls with its --listen-client-urls, and check firewalls. A member "
                     + "that is catching up opens its client port when it is done.")
-    }
-
-    // MARK: links
-
-    /// One finding for each pair of running members that is not connected in both directions.
-    private var brokenLinks: [Finding] {
-        let all = reporting
-        return all.indices.flatMap { first in
-            all.indices[(first + 1)...].compactMap { brokenLink(all[first], all[$0]) }
-        }
-    }
-
-    private typealias Reporter = (name: String, report: MemberReport)
-
-    private func brokenLink(_ one: Reporter, _ other: Reporter) -> Finding? {
-        // Skip partial reports: their metrics do not say why a link is down, or whether it has been tried.
-        let directions = [(one, other), (other, one)].filter { !$0.0.report.has(.partial) }
-            .compactMap { from, to in
-                from.report.link(to: to.report.id).map { (from: from.name, to: to.name, link: $0) }
-            }
-        let broken = directions.filter { !$0.link.isConnected }
-        guard let first = broken.first else { return nil }
-        var evidence = broken.map {
-            "\($0.from): \($0.link.failure.isEmpty ? "no connection to \($0.to)" : $0.link.failure)"
-        }
-        if let refused = broken.first(where: { ConnectionFault($0.link.failure).isListening }) {
-            let fault = ConnectionFault(refused.link.failure)
-            return Finding(
-                .peerRejected, .degradation,
-                "\(refused.from) reaches \(refused.to), but cannot use the connection: \(fault.label).",
-                evidence: evidence, fix: fault.advice(forPeer: refused.to))
-        }
-        var summary =
-            "Partition: \(one.name) and \(other.name) are running, but cannot reach each other."
-        if broken.count < directions.count {
-            summary =
-                "One-way partition: \(first.from) cannot connect to \(first.to), although \(first.to) can "
-                + "connect to \(first.from)."
-        } else if let halfOpen = broken.first(where: \.link.isHalfOpen) {
-            summary =
-                "One-way partition: packets from \(halfOpen.from) do not reach \(halfOpen.to)."
-            evidence.append(
-                "\(halfOpen.from) receives the connection attempts of \(halfOpen.to), but its replies are lost."
-            )
-        }
-        let fault = ConnectionFault(first.link.failure)
-        return Finding(
-            .partition, .degradation, summary, evidence: evidence,
-            fix: fault == .unknownName
-                ? fault.advice(forPeer: first.to)
-                : "Check routes and firewalls (\"nft list ruleset\") on both hosts: the peer port must be open in both "
-                    + "directions. Compare --listen-peer-urls with the peer URLs in \"etcdctl member list\"."
-        )
     }
 }

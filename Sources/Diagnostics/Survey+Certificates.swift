@@ -5,7 +5,8 @@ internal import Formatting
 
 extension Survey {
     var certificateFindings: [Finding] {
-        reporting.compactMap(address) + reporting.compactMap(file) + [expiry].compactMap { $0 }
+        reporting.compactMap(address) + reporting.compactMap(file)
+            + [expiry, ownExpiry].compactMap { $0 }
     }
 
     private static let renewal =
@@ -26,12 +27,26 @@ extension Survey {
     private func file(of name: String, _ report: MemberReport) -> Finding? {
         guard !report.fileError.isEmpty else { return nil }
         return Finding(
-            .certificateFile, .risk,
-            "\(name) cannot load its certificate files. It uses the previous ones, but may fail to restart.",
+            .certificateFile, .degradation,
+            "\(name) cannot load its certificate files. It uses the previous ones, but would fail to restart.",
             evidence: [report.fileError],
             fix:
                 "Repair the file or its permissions on \(name), and verify that with \"martlet check\"."
         )
+    }
+
+    /// Judged by a member's clock if possible, because members decide whether to accept the certificate.
+    private var ownExpiry: Finding? {
+        let now = newest.map { $0.time / 1000 } ?? ownTime
+        let evidence = ownCertificates.compactMap { $0.expiryText(now: now) }
+        guard !evidence.isEmpty, !strayFailures.contains(where: { ConnectionFault($0) == .clock })
+        else { return nil }
+        return Finding(
+            .certificateExpiry, .risk,
+            "The certificate of this command "
+                + (ownCertificates.allSatisfy { $0.isValid(at: now) }
+                    ? "expires soon." : "is not valid now."),
+            evidence: evidence, fix: Self.renewal)
     }
 
     private var expiry: Finding? {

@@ -54,7 +54,7 @@ extension Survey {
             members[(index + 1)...].compactMap { other in
                 let member = members[index]
                 // A URL that all members share is legitimate: a load balancer, or localhost.
-                guard
+                guard member.name != other.name,
                     let url = member.row.clientURLs.first(where: other.row.clientURLs.contains),
                     !members.allSatisfy({ $0.row.clientURLs.contains(url) })
                 else { return nil }

@@ -6,7 +6,7 @@ internal import Formatting
 extension Survey {
     /// Five times the p99 fsync latency that the hardware requirements allow.
     private static let slowFsyncMicroseconds: Int64 = 50_000
-    private static let diskWaitMillisecondsMax: Int64 = 1000
+    static let diskWaitMillisecondsMax: Int64 = 1000
     /// The same fraction of the quota at which the member logs a warning.
     private static let quotaShareMax = 0.8
     private static let uncompactedRevisionsMax = 100_000.0
@@ -28,8 +28,8 @@ extension Survey {
                         "Its database has \(Units.size(report.databaseBytes)), and cannot grow."
                     ],
                     fix:
-                        "Find the file system with \"df -h\" on \(name), and free space or enlarge it: see "
-                        + "\"Disk full\" in Troubleshooting.md.")
+                        "Find the file system with \"df -h \(report.dataDirectoryWord)\" on \(name), and free space "
+                        + "or enlarge it: see \"Disk full\" in Troubleshooting.md.")
             ]
         }
         var evidence: [String] = []

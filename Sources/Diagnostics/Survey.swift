@@ -23,10 +23,10 @@ package struct Survey {
     }
 
     package struct Member {
-        let row: WireMember
+        package let row: WireMember
         package let report: MemberReport?
         /// Why none of its client URLs could be used; nil if one could, or none was tried.
-        var clientFailure: String?
+        package var clientFailure: String?
 
         package var name: String { row.name.isEmpty ? row.id.idText : row.name }
     }
@@ -34,11 +34,15 @@ package struct Survey {
     /// Sorted by name.
     package private(set) var members: [Member] = []
     /// Reports of another cluster, or of another incarnation of this one.
-    private(set) var foreign: [MemberReport] = []
+    package private(set) var foreign: [MemberReport] = []
     /// Failures at URLs that the operator specified and that belong to no member.
     private(set) var strayFailures: [String] = []
     /// The report with the newest membership; nil if no member responded.
     package private(set) var newest: MemberReport?
+    /// The certificates of the command that made the survey.
+    package var ownCertificates: [CertificateReport] = []
+    /// That command's clock, in seconds since 1970.
+    package var ownTime: Int64 = 0
 
     /// Builds a survey from the reports that one member collected.
     package init(reports: [MemberReport]) {
@@ -97,7 +101,14 @@ package struct Survey {
     var quorum: Int { voters.count / 2 + 1 }
 
     package func name(of id: UInt64) -> String {
-        members.first { $0.row.id == id }?.name ?? id.idText
+        if let member = members.first(where: { $0.row.id == id }) { return member.name }
+        let earlier = reporting.flatMap(\.report.leaderChanges).flatMap {
+            [(id: $0.former, name: $0.formerName), (id: $0.leader, name: $0.leaderName)]
+        }
+        guard let name = earlier.first(where: { $0.id == id && !$0.name.isEmpty })?.name else {
+            return id.idText
+        }
+        return "\(name) (\(members.contains { $0.name == name } ? "replaced" : "removed"))"
     }
 
     /// Inserts the member's name after each member ID in `text`.
@@ -109,7 +120,7 @@ package struct Survey {
     }
 
     /// The leader of the highest term for which any member reports one.
-    var leader: Member? {
+    package var leader: Member? {
         let newestWithLeader = reporting.map(\.report).filter { $0.leader != 0 }.max {
             $0.term < $1.term
         }
@@ -126,7 +137,8 @@ package struct Survey {
 
     /// Whether peers are connected to a member that cannot send reports, because it runs etcd or an older release.
     func isConnected(_ member: Member) -> Bool {
-        let isUnresponsive = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
+        let isUnresponsive =
+            member.clientFailure.map { ConnectionFault($0).ofSilentMember == .timedOut } ?? false
         return reporting.contains { _, report in
             guard let link = report.link(to: member.row.id) else { return false }
             // etcd's metrics count a frozen peer as active, so ignore them if the peer's client URL timed out.
@@ -150,16 +162,24 @@ package struct Survey {
     }
 
     /// Whether a member is the leader or follows it.
-    func isFollowing(_ member: Member) -> Bool {
+    package func isFollowing(_ member: Member) -> Bool {
         guard let leader else { return false }
         guard let report = member.report else { return isConnected(member) }
         return report.leader == leader.row.id && !report.has(.hung)
     }
 
     /// How many more voters may fail; negative if there is no quorum.
-    var tolerance: Int {
+    package var tolerance: Int {
         guard voters.count(where: isFollowing) >= quorum else { return -1 }
-        return max(0, voters.count { isFollowing($0) && !isLagging($0) } - quorum)
+        return max(0, voters.count(where: isWorking) - quorum)
+    }
+
+    /// Whether a member follows the leader, has caught up, and still responds to it.
+    func isWorking(_ member: Member) -> Bool {
+        let isCutOff = leader?.report.map {
+            $0.link(to: member.row.id)?.isUnresponsive == true && !$0.reaches(member.row.id)
+        }
+        return isFollowing(member) && !isLagging(member) && isCutOff != true
     }
 
     /// The recent leader changes, newest first.

@@ -69,7 +69,6 @@ def test_leader_changes_have_their_causes(tmp_path):
         change = last(second.name)
         assert change["cause"] == "missed-heartbeats" and change["outage_ms"] >= 900
         second.resume()
-        # Members forget the changes when they restart, so the first one is never killed.
         for _ in range(2):
             cluster.wait_agreed()
             cluster.hand_over(second)

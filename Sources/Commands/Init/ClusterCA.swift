@@ -70,12 +70,3 @@ struct ClusterCA {
         return try refusingOnError { try request.issue(for: subject, by: (certificate, key)) }
     }
 }
-
-/// The certificates in a file; none if it is missing or corrupt.
-func readableCertificates(in file: String) -> [Certificate] {
-    do throws(TransportError) {
-        return try Certificate.all(in: file)
-    } catch {
-        return []
-    }
-}

@@ -35,7 +35,7 @@ struct CloneCheck {
         guard hello.history.isURLUnconfirmed, !isListed, !isOnlyOtherVoter else { return nil }
         return
             "no member table lists \(hello.url) for member \(id): if the member has moved, run \"etcdctl member "
-            + "update\" (without a quorum, first start it at its old address again); if this process runs on a copy of "
-            + "its data directory, stop it"
+            + "update \(id) --peer-urls=\(hello.url.shellWord)\" (without a quorum, first start it at its old address "
+            + "again); if this process runs on a copy of its data directory, stop it"
     }
 }

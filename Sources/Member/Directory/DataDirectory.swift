@@ -107,7 +107,7 @@ package struct DataDirectory {
         // A server whose start was refused leaves a lock, an empty log, self-signed certificates and marker files.
         let harmless = [
             FileName.lock, "log", "log.new", "fixtures", newName, refusalName, forcedName,
-            lostAndFound,
+            lostAndFound, FileName.leaderChanges,
         ]
         guard names.allSatisfy({ harmless.contains($0) }) else { return false }
         return try LogDirectory.isEmpty(of: path, disk)

@@ -9,14 +9,15 @@ extension DataLayout {
     ///
     /// - Parameters:
     ///   - logFolder: the log directory given by `--wal-dir`; nil for the data directory.
+    ///   - isLocked: whether this process already holds the locks of the store.
     /// - Throws: if another process uses the directory, or the store and its log in `--wal-dir` do not belong together.
     package func survey(
-        etcd: EtcdFiles, logFolder: String?
+        etcd: EtcdFiles, logFolder: String?, isLocked: Bool = false
     ) throws(CommandError) -> (store: StoreFinding, etcd: EtcdFinding) {
         if isUnmounted { return (.unmounted, .none) }
         try checkMemberIsNotFile()
         if hasOldStore, hasNewStore { return (.duplicate, .none) }
-        var (store, origin) = try storeState(logFolder: logFolder)
+        var (store, origin) = try storeState(logFolder: logFolder, isLocked: isLocked)
         let isStore = store == .member || store == .superseded
         var etcdState = try etcd.state(besideStore: isStore)
         if isStore, etcdState == .complete, let origin,
@@ -36,14 +37,14 @@ extension DataLayout {
         return (store, etcdState)
     }
 
-    private func storeState(logFolder: String?) throws(CommandError) -> (
+    private func storeState(logFolder: String?, isLocked: Bool) throws(CommandError) -> (
         StoreFinding, MigrationState?
     ) {
         try withStorageErrors(in: folder) { () throws(StorageError) in
             let directory: DataDirectory
             do throws(StorageError) {
                 directory = try DataDirectory(
-                    path: folder, logFolder: logFolder, disk: OverlayDisk())
+                    path: folder, logFolder: logFolder, disk: OverlayDisk(takesLocks: !isLocked))
             } catch .unfinished {
                 return (.unfinished, nil)
             }

@@ -17,6 +17,7 @@ package struct LayoutMove {
     /// The files that layout 1 keeps in DATA besides the identity, the database and the log.
     private static let smallNames = [
         FileName.migration, "member.v2", "REFUSED", "REMOVED", "FORCED", "UNFINISHED", "NEW",
+        FileName.leaderChanges,
     ]
     private static let spareBytes: UInt64 = 16 << 20
     private static let copyBytes = 1 << 20

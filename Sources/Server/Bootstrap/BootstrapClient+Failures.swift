@@ -14,7 +14,7 @@ extension BootstrapClient {
         guard let error = error as? PeerError else { return "\(url): \(error)" }
         switch error {
         case .handshake(_, let reason), .untrusted(_, let reason):
-            guard ConnectionFault(reason) != .timedOut else { return "\(error)" }
+            guard !ConnectionFault.isTimeout(reason) else { return "\(error)" }
             return cause(of: reason, at: url, address: address) ?? "\(error)"
         default: return "\(error)"
         }

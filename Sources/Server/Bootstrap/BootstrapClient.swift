@@ -113,7 +113,7 @@ package struct BootstrapClient {
 }
 
 /// The handler for all connection attempts of one request.
-private final class BootstrapExchange: PeerHandler {
+final class BootstrapExchange: PeerHandler {
     private struct NoResponse: Error, CustomStringConvertible {
         let description: String
     }

@@ -16,6 +16,7 @@ final class LogSink: Sendable {
     private let lastError = Mutex<(message: String, nanoseconds: UInt64)?>(nil)
     /// Shared by every logger that writes to these outputs.
     let memberNames = MemberNames()
+    let recentEvents = RecentEvents()
 
     /// Opens all outputs; files are opened for appending, and created with mode 0600.
     ///

@@ -42,6 +42,7 @@ struct StructuredLogHandler: LogHandler {
             format, level: event.level, time: now(), message: event.message.description,
             fields: fields, file: event.file, lineNumber: event.line)
         sink.write(line, level: event.level)
+        sink.recentEvents.add(event.level, event.message.description, fields)
         if event.level >= .error { sink.noteError(event.message.description) }
     }
 }

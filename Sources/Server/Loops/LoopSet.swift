@@ -75,6 +75,9 @@ final class LoopServices {
         context.reporter = { [reporter = dependencies.reporter] done in
             reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
+        context.bundle = { [observer = dependencies.reporter.observer] in
+            observer.bundle().encoded()
+        }
         page =
             dependencies.servesStatusPage
             ? StatusPage(reporter: dependencies.reporter, loop: loop) : nil

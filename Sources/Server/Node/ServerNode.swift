@@ -82,13 +82,12 @@ final class ServerNode {
     init(
         configuration: Configuration, directory: DataDirectory, logger: Logger, sink: LogSink,
         audit: AuditLog?, loops nodeLoops: NodeLoops = NodeLoops(),
-        ended: @escaping @Sendable (NodeExitReason) -> Void
+        source: (any SettingsSource)? = nil, ended: @escaping @Sendable (NodeExitReason) -> Void
     ) throws(NodeError) {
         (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
         (self.ended, inbox) = (ended, ReplicaInbox(status: status))
         memory = NodeMemory(configuration, logger: logger)
         authSettings = try ServerNode.auth(configuration, logger)
-        (group, loops) = (nodeLoops.group, nodeLoops.set)
         let tls = try ServerNode.loadTLS(configuration, logger)
         probes = try nodeLoops.probePorts(configuration, logger: logger)
         let client = BootstrapClient(
@@ -101,10 +100,10 @@ final class ServerNode {
         (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
-        var settings = ServerNode.settings(configuration, stored, group, clocks)
+        var settings = ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
-        (pages, log) = (opened.pages, opened.log)
+        (pages, log, group, loops) = (opened.pages, opened.log, nodeLoops.group, nodeLoops.set)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
@@ -115,7 +114,10 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        observer = MemberObserver(configuration, identity, status, metrics, activity, sink, memory)
+        let store = DirectoryCheck(directory, of: identity, log: log)
+        let check = RestartCheck(running: configuration, source: source, tls: tls, store: store)
+        let changes = LeaderChangeFile(in: directory, of: identity, logger: logger)
+        observer = MemberObserver(check, changes, status, metrics, activity, sink, memory)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
@@ -138,15 +140,19 @@ final class ServerNode {
                 settings, on: opened, in: directory, preVote: configuration.preVote, inbox: inbox,
                 checkpoints: checkpoints, output: dispatcher)
         }
-        member.replica.leaseExpired = audit?.leaseExpired
         initialMemberCheck = ServerNode.initialMemberCheck(
             member, stored, client, configuration, directory, logger)
         replicaLoop = ReplicaLoop(
             member: member, dispatcher: dispatcher, checkpointer: checkpointer,
             slowTurns: SlowTurnLogger(limit: configuration.warningApplyDuration, logger: logger),
             loop: peerGroup.next())
-        inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         ServerNode.log(opened, in: directory, logger)
+        connectComponents(sink)
+    }
+
+    private func connectComponents(_ sink: LogSink) {
+        member.replica.leaseExpired = audit?.leaseExpired
+        inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
     }
 
@@ -183,6 +189,7 @@ final class ServerNode {
         case .checkpoints:
             checkpointer.start()
             memoryMonitor.start()
+            observer.restartChecker.start()
             backups?.start()
             archive.start()
             statefulSet?.start()
@@ -225,7 +232,9 @@ final class ServerNode {
     func stop(restarts: Bool = false) {
         queryWorkers.stop()
         memoryMonitor.stop()
+        observer.restartChecker.stop()
         for step in StopStep.order { perform(step, restarts: restarts) }
+        observer.leaderChangeFile.flush()
         probes.close()
         do {
             try pool.stop()
@@ -297,8 +306,7 @@ final class ServerNode {
                         """
                         this member is a single-node cluster, although --initial-cluster lists \(initialMembers) \
                         members: that flag is ignored once there is data. Add the others with "etcdctl member \
-                        add". If this cluster was bootstrapped by mistake and holds no data that you need, empty \
-                        its data directory
+                        add"
                         """)
                 }
                 peers.directory.set(rows, removed: removed)
@@ -413,6 +421,7 @@ final class ServerNode {
         limits.snapshotFormat = configuration.snapshotFormat
         limits.version = Product.etcdVersion
         limits.archiveLocation = configuration.backup.archiveLocation
+        limits.hasAutomaticMembership = configuration.allowsAutomaticJoin
         limits.auth = authSettings
         return ServiceDependencies(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,

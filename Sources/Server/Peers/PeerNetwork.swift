@@ -343,7 +343,11 @@ extension PeerNetwork: PeerHandler {
         let open = accepted.last { $0.member == hello.from && $0.channel == hello.channel }
         let admission = directory.admits(
             hello, presenting: certificate, connectedFrom: open?.hello?.url)
-        if open != nil, case .refuse(.unknownMember, _) = admission { reports.refusedClone(hello) }
+        if case .refuse(.unknownMember, _) = admission,
+            links.contains(where: { $0.member == hello.sender })
+        {
+            reports.refused(hello, isConnected: open != nil)
+        }
         return admission
     }
 

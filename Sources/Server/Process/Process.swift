@@ -7,7 +7,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import Offline
-package import Settings
+internal import Settings
 internal import Storage
 
 /// Sets the process up for a command or a server.
@@ -32,8 +32,9 @@ private func openStandardStreams() {
 
 /// Runs a member, and exits the process when the member stops.
 package func runServer(
-    _ configuration: Settings.Configuration, _ warnings: [String], isCalledEtcd: Bool
+    _ source: any SettingsSource, _ warnings: [String], isCalledEtcd: Bool
 ) -> Never {
+    let configuration = source.started
     let signals = StopSignals(
         handlesHangup: configuration.writesFiles,
         also: configuration.k8sDqlite.isOn ? [SIGQUIT, SIGPWR] : [])
@@ -57,7 +58,7 @@ package func runServer(
                     try ForcedStart(settings, directory, logger),
                     try ServerNode(
                         configuration: settings, directory: directory, logger: logger, sink: sink,
-                        audit: audit, loops: loops, ended: signals.end)
+                        audit: audit, loops: loops, source: source, ended: signals.end)
                 )
             }
             try node.start()

@@ -43,6 +43,25 @@ extension Flag {
         }
     }
 
+    /// The known settings among variables and in a configuration file, as NAME=VALUE with non-public values redacted.
+    package static func redacting(variables: [String: String], file text: String?) -> [String] {
+        let shown = variables.compactMap { variable, text in
+            FlagTable.name(forVariable: variable).flatMap(FlagTable.flag(named:)).map {
+                "\(variable)=\($0.shown(text))"
+            }
+        }
+        guard let text,
+            case .success(let file) = Result(catching: {
+                try ConfigurationFile(yaml: text, path: "")
+            })
+        else { return shown.sorted() }
+        return file.items.compactMap { item in
+            FlagTable.name(forKey: item.key).flatMap(FlagTable.flag(named:)).map {
+                "\(item.key)=\($0.shown(ConfigurationFile.flagText(item, for: $0)))"
+            }
+        }
+    }
+
     /// Redacts every non-public value in a command line that includes the program name.
     package static func redacting(_ arguments: [String]) -> [String] {
         var shown = Array(arguments.prefix(1))

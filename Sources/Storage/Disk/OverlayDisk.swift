@@ -16,8 +16,10 @@ public final class OverlayDisk: Disk {
     /// Paths that were opened, created or removed.
     private let entries = Mutex<[String: Entry]>([:])
 
-    /// Creates an overlay with no changes.
-    public init() {}
+    private let takesLocks: Bool
+
+    /// Creates an overlay with no changes; `takesLocks` is false in a process that already holds the real locks.
+    public init(takesLocks: Bool = true) { self.takesLocks = takesLocks }
 
     private subscript(path: String) -> Entry? {
         get { entries.withLock { $0[path] } }
@@ -94,7 +96,8 @@ public final class OverlayDisk: Disk {
     ///
     /// Locking fails while a server is running, and no server can start while the lock is held.
     public func lock(_ path: String) throws(DiskError) -> any DiskLock {
-        try base.exists(path) ? base.lockForReading(path) : NoLock()
+        guard takesLocks, try base.exists(path) else { return NoLock() }
+        return try base.lockForReading(path)
     }
 }
 

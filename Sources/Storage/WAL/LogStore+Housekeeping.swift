@@ -80,6 +80,11 @@ extension LogStore {
         return starts[Int(location.sequence - segments.inUse[0].sequence)] + location.offset
     }
 
+    /// The paths of the segments that hold entries; callable from any thread.
+    package var segmentPaths: [String] {
+        withLock { segments.inUse.map(\.sequence) }.map(path)
+    }
+
     /// Reclaims released segments and preallocates the next segment.
     ///
     /// Calls must not overlap. `LogWriter` calls this on a separate thread; a simulator may call it directly.

@@ -60,6 +60,17 @@ package final class Certificate: Sendable {
     /// The end of the validity period, in seconds since 1970.
     package var notAfter: Int64 { Self.seconds(X509_get0_notAfter(handle)) }
 
+    /// Identifies the public key, which stays the same when a CA is renewed.
+    package var keyDigest: String {
+        var digest = [UInt8](repeating: 0, count: Int(EVP_MAX_MD_SIZE))
+        var count: UInt32 = 0
+        X509_pubkey_digest(handle, EVP_sha256(), &digest, &count)
+        return String(digest.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }, radix: 16)
+    }
+
+    /// Whether the key usages allow a TLS server to present the certificate.
+    package var isForServers: Bool { X509_check_purpose(handle, X509_PURPOSE_SSL_SERVER, 0) == 1 }
+
     /// Whether the certificate matches this host name or IP address.
     package func isFor(_ host: String) -> Bool { CertificateRules.matches(host, handle) }
 

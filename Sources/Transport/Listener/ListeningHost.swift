@@ -7,7 +7,7 @@
 import Glibc
 import NIOCore
 
-enum ListeningHost {
+package enum ListeningHost {
     /// A host name that does not resolve.
     struct UnknownHost: Error, CustomStringConvertible {
         var description: String { "the host name has no address" }
@@ -31,6 +31,29 @@ enum ListeningHost {
             }
         }
         throw failure
+    }
+
+    /// Why a listener could not be bound now; nil if it could.
+    ///
+    /// The trial socket never listens, so it takes no connection.
+    package static func bindError(_ host: String, port: Int) -> String? {
+        do {
+            try bind(host, port: port) { address in
+                let code = address.withSockAddr { address, size -> Int32 in
+                    let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+                    let trial = socket(Int32(address.pointee.sa_family), kind, 0)
+                    guard trial >= 0 else { return errno }
+                    defer { close(trial) }
+                    var isOn: Int32 = 1
+                    setsockopt(trial, SOL_SOCKET, SO_REUSEADDR, &isOn, 4)
+                    return Glibc.bind(trial, address, socklen_t(size)) == 0 ? 0 : errno
+                }
+                if code != 0 { throw IOError(errnoCode: code, reason: "bind") }
+            }
+            return nil
+        } catch {
+            return SystemErrorText.of(error)
+        }
     }
 
     /// The candidate addresses, in order of preference.

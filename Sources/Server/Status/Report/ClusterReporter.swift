@@ -58,14 +58,17 @@ final class ClusterReporter: Sendable {
 
     private func begin(_ promise: EventLoopPromise<[MemberReport]>, on loop: any EventLoop) {
         observer.refresh()
+        let isDone = Atomic(false)
         let fallback = loop.scheduleTask(in: Self.timeout) {}
         // This also runs if the loop shuts down first, so the promise is always completed.
         fallback.futureResult.whenComplete { [observer] _ in
+            guard !isDone.load(ordering: .relaxed) else { return }
             var own = observer.report()
             own.set(.hung)
             promise.succeed([own])
         }
         promise.futureResult.whenComplete { [self] _ in
+            isDone.store(true, ordering: .relaxed)
             latest.withLock { $0?.ended = MonotonicClock.now }
         }
         peers?.collectReports(for: promise)

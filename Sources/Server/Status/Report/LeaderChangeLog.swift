@@ -5,12 +5,14 @@ internal import Diagnostics
 internal import Machine
 internal import Member
 internal import Raft
+internal import Storage
 
 /// Tracks leader changes; all `now` values are monotonic milliseconds.
 struct LeaderChangeLog {
     /// The oldest first.
     private(set) var changes: [LeaderChange] = []
     private let ownID: MemberID
+    private var names: [MemberID: String] = [:]
     /// The last leader that was known, and its term.
     private var leader: MemberID?
     private var term: Term = .zero
@@ -23,7 +25,16 @@ struct LeaderChangeLog {
     /// A closed connection or a transfer explains a loss of leadership only within this time.
     private static let causeMilliseconds: UInt64 = 1500
 
-    init(of ownID: MemberID) { self.ownID = ownID }
+    /// - Parameter changes: those from before a restart.
+    init(of ownID: MemberID, changes: [LeaderChange]) {
+        (self.ownID, self.changes) = (ownID, changes)
+    }
+
+    /// Updates the names; the leader's is kept after its removal, which may come before the next election.
+    private mutating func note(_ members: [MemberRow]) {
+        names = names.filter { $0.key == leader }
+        for row in members { names[row.member] = row.name }
+    }
 
     mutating func received(_ message: Message, now: UInt64) {
         switch message.body {
@@ -53,6 +64,7 @@ struct LeaderChangeLog {
         case .transferringLeadership(_, let reason): transfer = (now, reason)
         case .leaderChanged(_, leader: nil): lost = lost ?? now
         case .leaderChanged(let term, let leader?): follow(leader, in: term, now: now, time: time)
+        case .membersChanged(let rows, _): note(rows)
         case .becameLeader(let term): follow(ownID, in: term, now: now, time: time)
         default: break
         }
@@ -64,6 +76,7 @@ struct LeaderChangeLog {
             var change = LeaderChange.empty
             (change.time, change.term, change.cause) = (time, nextTerm.rawValue, cause.rawValue)
             (change.former, change.leader) = (leader.rawValue, next.rawValue)
+            (change.formerName, change.leaderName) = (names[leader] ?? "", names[next] ?? "")
             change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
             change.outageMilliseconds = Int64(now - min(began, now))
             changes = changes.suffix(Self.changesMax - 1) + [change]

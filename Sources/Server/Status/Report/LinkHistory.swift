@@ -9,13 +9,16 @@ struct LinkHistory {
     private(set) var address: String?
     private var disconnectTimes: [UInt64] = []
     private var clone: (url: String, seen: UInt64)?
+    private var unlisted: (url: String, seen: UInt64)?
 
     private static let disconnectWindowMilliseconds: UInt64 = 300_000
     private static let cloneWindowMilliseconds: UInt64 = 60_000
+    /// A refused member retries every second.
+    private static let unlistedWindowMilliseconds: UInt64 = 5_000
 
     mutating func connected(from address: String) {
         // The clone may have been the member itself: after a reboot, it is refused until its old connection times out.
-        (self.address, clone) = (address, nil)
+        (self.address, clone, unlisted) = (address, nil, nil)
     }
 
     mutating func disconnected(now: UInt64) {
@@ -27,9 +30,17 @@ struct LinkHistory {
         clone = (String(url.prefix(300)), now)
     }
 
+    /// The member was refused, because the member list lacks its peer URL.
+    mutating func refusedUnlisted(at url: String, now: UInt64) {
+        unlisted = (String(url.prefix(300)), now)
+    }
+
     func add(to report: inout LinkReport, now: UInt64) {
         report.disconnects = Int64(
             disconnectTimes.count { now - $0 < Self.disconnectWindowMilliseconds })
+        if let unlisted, now - unlisted.seen < Self.unlistedWindowMilliseconds {
+            report.unlistedURL = unlisted.url
+        }
         if let clone, now - clone.seen < Self.cloneWindowMilliseconds {
             report.cloneURL = clone.url
         }

@@ -22,6 +22,10 @@ final class MemberObserver: Sendable {
         /// Each link's report, with the IP address from which that peer connects.
         var links: [(report: LinkReport, address: String)] = []
         var leaderChanges: [LeaderChange] = []
+
+        func link(to member: UInt64) -> LinkReport? {
+            links.first { $0.report.member == member }?.report
+        }
     }
 
     /// Tracks whether a recurring operation has failed since its last success.
@@ -61,15 +65,22 @@ final class MemberObserver: Sendable {
     private let activity: Activity
     private let sink: LogSink
     private let memory: NodeMemory?
+    let restartChecker: RestartChecker
+    let leaderChangeFile: LeaderChangeFile
+    private let shownSettings: [String]
+    private let dataDirectory: String
     private let began = MonotonicClock.now
     private let state: Mutex<State>
 
     init(
-        _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus,
+        _ check: RestartCheck, _ leaderChangeFile: LeaderChangeFile, _ status: SharedStatus,
         _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
     ) {
-        self.memory = memory
-        (self.configuration, self.identity, self.status) = (configuration, identity, status)
+        (self.memory, self.leaderChangeFile) = (memory, leaderChangeFile)
+        (restartChecker, shownSettings) = (RestartChecker(check), check.source?.shown ?? [])
+        metrics.restart.bind(restartChecker)
+        dataDirectory = Configuration.absolutePath(check.running.dataDirectory)
+        (configuration, identity, self.status) = (check.running, check.store.identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
         var first = State(
             history: LoadHistory(first: LoadHistory.Sample(milliseconds: began.milliseconds)))
@@ -81,7 +92,10 @@ final class MemberObserver: Sendable {
 
     var history: LoadHistory { state.withLock { $0.history } }
 
-    func note(_ peers: PeerView) { state.withLock { $0.peers = peers } }
+    func note(_ peers: PeerView) {
+        state.withLock { $0.peers = peers }
+        restartChecker.note(peers)
+    }
 
     func note(_ decision: OversizedBatch.Decision, onBatchAt index: LogIndex) {
         let entry = EntryID(term: status.term, index: index)
@@ -135,6 +149,14 @@ final class MemberObserver: Sendable {
         }
     }
 
+    func bundle() -> MemberBundle {
+        .with {
+            ($0.settings, $0.events) = (shownSettings, sink.recentEvents.lines)
+            $0.metrics = String(decoding: metrics.exposition(), as: UTF8.self)
+        }
+    }
+
+    /// Also requests a restart check, whose result appears in a later report.
     func report() -> MemberReport {
         var report = MemberReport(id: identity.member.rawValue, clusterID: identity.clusterID)
         report.release = Product.version
@@ -143,6 +165,7 @@ final class MemberObserver: Sendable {
         report.recentError = sink.recentError ?? ""
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
+        report.restart = restartChecker.request()
         addStatus(to: &report)
         addSettings(to: &report)
         addClients(to: &report)
@@ -175,6 +198,8 @@ final class MemberObserver: Sendable {
     }
 
     private func addSettings(to report: inout MemberReport) {
+        report.dataDirectory = dataDirectory
+        report.advertisedURLs = configuration.initialAdvertisePeerURLs.map(\.description)
         report.quotaBytes = configuration.quotaBackendBytes ?? 0
         report.heartbeatMilliseconds = Int64(configuration.heartbeatIntervalMilliseconds)
         report.electionMilliseconds = Int64(configuration.electionTimeoutMilliseconds)

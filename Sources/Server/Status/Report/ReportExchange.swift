@@ -34,7 +34,8 @@ struct ReportExchange {
 
     init(of member: MemberID, observer: MemberObserver?) {
         self.observer = observer
-        leaderChanges = LeaderChangeLog(of: member)
+        leaderChanges = LeaderChangeLog(
+            of: member, changes: observer?.leaderChangeFile.load() ?? [])
     }
 
     /// Records the IP address from which a member has connected.
@@ -53,9 +54,14 @@ struct ReportExchange {
         histories[connection.peer, default: LinkHistory()].disconnected(now: now)
     }
 
-    /// Records that a process was refused while a member with the same ID is connected.
-    mutating func refusedClone(_ hello: PeerHello) {
-        histories[hello.sender]?.refusedClone(at: hello.url, now: MonotonicClock.now.milliseconds)
+    /// Records that a process with a member's ID was refused; `isConnected` says whether that member is connected.
+    mutating func refused(_ hello: PeerHello, isConnected: Bool) {
+        let now = MonotonicClock.now.milliseconds
+        if isConnected {
+            histories[hello.sender]?.refusedClone(at: hello.url, now: now)
+        } else if hello.history.isURLUnconfirmed {
+            histories[hello.sender, default: LinkHistory()].refusedUnlisted(at: hello.url, now: now)
+        }
     }
 
     fileprivate mutating func finishRound() {
@@ -64,6 +70,13 @@ struct ReportExchange {
             let isAwaited = finished.awaited.contains(MemberID(link.member))
             finished.reports[0].links[index].isUnresponsive = isAwaited
         }
+        // A check may have finished while this round waited for an unresponsive peer.
+        if let begun = finished.reports.first?.restart?.begun,
+            var check = observer?.restartChecker.latest
+        {
+            check.begun = begun
+            finished.reports[0].restart = check
+        }
         finished.promise.succeed(finished.reports)
     }
 }
@@ -71,7 +84,11 @@ struct ReportExchange {
 extension PeerNetwork {
     /// Records a replica event in the leader change log; called on the event loop.
     func handle(_ event: ReplicaEvent) {
+        let lastTerm = reports.leaderChanges.changes.last?.term
         reports.leaderChanges.record(event, now: MonotonicClock.now.milliseconds)
+        if reports.leaderChanges.changes.last?.term != lastTerm {
+            reports.observer?.leaderChangeFile.save(reports.leaderChanges.changes)
+        }
         if case .batchExceedsBudget(let index, let decision) = event {
             reports.observer?.note(decision, onBatchAt: index)
         }
@@ -91,6 +108,7 @@ extension PeerNetwork {
         view.links = links.filter { !$0.isLeaving }.map { link in
             var report = LinkReport(member: link.member.rawValue, isConnected: link.log.isConnected)
             report.failure = link.log.failure?.description ?? ""
+            report.lacksForwarding = !link.forward.isConnected
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
             report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)
             report.clockLeadMilliseconds = link.probe.clockLead / 1_000_000

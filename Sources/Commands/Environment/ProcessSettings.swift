@@ -1,0 +1,79 @@
+// ProcessSettings.swift: where this server process got its settings, and what the same start would get now.
+// Belongs here: the arguments, the configuration file, the program and the working directory. Never here: environment
+// files (WatchedEnvironment.swift), judging the settings (RestartCheck.swift).
+
+internal import Diagnostics
+internal import Glibc
+internal import Machine
+internal import Offline
+internal import Server
+internal import Settings
+
+struct ProcessSettings: SettingsSource {
+    let started: Configuration
+    let shown: [String]
+    private let arguments: [String]
+    private let environment: WatchedEnvironment
+    /// The text of a configuration file that cannot be read twice, such as a pipe.
+    private let pipedText: String?
+    /// Nil unless the program was started by its path.
+    private let program: String?
+    private let directory = Configuration.absolutePath(".")
+
+    /// - Parameter file: the configuration file that was read, if any.
+    init(_ started: Configuration, arguments: [String], file: (path: String, text: String)?) {
+        (self.started, self.arguments) = (started, arguments)
+        let (path, variables) = (ProcessArguments.program, ProcessArguments.environment)
+        environment = WatchedEnvironment(variables)
+        shown =
+            Flag.redacting([path] + arguments)
+            + Flag.redacting(variables: variables, file: file?.text)
+        pipedText = file.flatMap { WatchedEnvironment.isRegularFile($0.path) ? nil : $0.text }
+        program = path.contains("/") && access(path, X_OK) == 0 ? path : nil
+    }
+
+    func next() -> NextSettings {
+        var next = environment.next()
+        if let program, access(program, X_OK) != 0 {
+            next.problems.append(
+                RestartProblem(.configuration, "\(program) is missing or not executable"))
+        }
+        if pipedText != nil {
+            next.problems.append(
+                RestartProblem(.unverified, "--config-file is not a file that can be read again"))
+        }
+        if Configuration.absolutePath(".") != directory {
+            next.problems.append(
+                RestartProblem(
+                    .unverified, "the working directory \(directory) was moved or deleted"))
+        }
+        do throws(ConfigurationError) {
+            let outcome = try Configuration.load(
+                arguments: nextArguments(&next), environment: next.environment
+            ) {
+                (path) throws(ConfigurationError) in
+                if let pipedText { pipedText } else { try ConfigurationFile.read(path) }
+            }
+            guard case .run(let configuration, _) = outcome else {
+                throw ConfigurationError.conflict(text: "--help and --version start no member")
+            }
+            next.configuration = configuration
+        } catch {
+            next.problems.append(RestartProblem(.configuration, "\(error)"))
+        }
+        return next
+    }
+
+    /// etcd.service passes DAEMON_ARGS as the first arguments.
+    private func nextArguments(_ next: inout NextSettings) -> [String] {
+        let lists = [environment.started, next.environment].map {
+            EnvironmentFile.words(of: $0["DAEMON_ARGS"] ?? "")
+        }
+        guard lists[0] != lists[1] else { return arguments }
+        if arguments.starts(with: lists[0]) {
+            return lists[1] + arguments.dropFirst(lists[0].count)
+        }
+        next.problems.append(RestartProblem(.unverified, "DAEMON_ARGS has changed"))
+        return arguments
+    }
+}

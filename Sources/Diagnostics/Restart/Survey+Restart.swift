@@ -1,0 +1,62 @@
+// Survey+Restart.swift: findings about members that work now, but would not come back from a restart.
+// Belongs here: these rules and their messages. Never here: whether one member may be stopped (StopVerdict.swift).
+
+internal import Etcd
+internal import Member
+
+extension Survey {
+    var restartFindings: [Finding] {
+        reporting.compactMap(blockedRestart) + hiddenConnectionFailures
+    }
+
+    private func blockedRestart(of name: String, _ report: MemberReport) -> Finding? {
+        let reported = certificateFindings.flatMap(\.evidence)
+        let evidence = (report.restart?.problems ?? []).filter(\.isCertain).map(\.text).filter {
+            text in
+            !reported.contains { $0.hasSuffix(text) }
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .restartBlocked, .degradation,
+            "\(name) is running, but would not come back from a restart.",
+            evidence: evidence,
+            fix: "Keep \(name) running, repair this on its host, and verify the repair with "
+                + "\"martlet status --can-stop \(name.shellWord)\".")
+    }
+
+    /// One finding for each kind of fault, because a firewall or a wrong CA usually affects several links.
+    private var hiddenConnectionFailures: [Finding] {
+        var groups: [(fault: ConnectionFault, target: Member, evidence: [String])] = []
+        for (name, report) in reporting {
+            for target in members where target.report != nil && report.reaches(target.row.id) {
+                guard let failure = report.restart?.connection(to: target.row.id)?.hiddenFailure
+                else { continue }
+                let (fault, line) = (
+                    ConnectionFault(failure), "\(name) to \(target.name): \(failure)"
+                )
+                if let index = groups.firstIndex(where: { $0.fault == fault }) {
+                    groups[index].evidence.append(line)
+                } else {
+                    groups.append((fault, target, [line]))
+                }
+            }
+        }
+        return groups.map { fault, target, evidence in
+            Finding(
+                .newConnections, .degradation,
+                "Members are connected, but new connections between them fail: \(fault.label).",
+                evidence: evidence,
+                fix: "Do not restart these members yet. " + fault.advice(forRunningPeer: target))
+        }
+    }
+}
+
+extension MemberReport {
+    /// Whether this member has an open connection to another that is not known to be dead.
+    ///
+    /// A dead connection stays open for seconds, until its pings time out.
+    func reaches(_ member: UInt64) -> Bool {
+        guard let link = link(to: member), link.isConnected else { return false }
+        return !link.isUnresponsive || restart?.connection(to: member)?.redialFailure ?? "" == ""
+    }
+}

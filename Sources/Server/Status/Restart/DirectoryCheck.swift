@@ -1,0 +1,129 @@
+// DirectoryCheck.swift: whether the next start would find, and could use, the store that this member has open.
+// Belongs here: paths, permissions and free space. Never here: the contents of pages and log entries.
+
+internal import Diagnostics
+internal import Formatting
+internal import Glibc
+internal import Member
+internal import Offline
+internal import Settings
+internal import Storage
+
+final class DirectoryCheck: Sendable {
+    let identity: Identity
+    private let folder: String
+    private let logFolder: String
+    /// Weak, so that a blocked check does not keep the files of a stopped member open.
+    private weak let log: LogStore?
+    /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
+    private let openFiles: [(name: String, id: [UInt64]?)]
+
+    init(_ directory: DataDirectory, of identity: Identity, log: LogStore) {
+        (self.identity, self.log, folder, logFolder) = (
+            identity, log, directory.path, directory.logPath
+        )
+        openFiles = ["db", FileName.sideFile, "db.meta"].map {
+            ($0, Self.fileID("\(directory.path)/\($0)"))
+        }
+    }
+
+    func problems(_ next: Configuration) -> [RestartProblem] {
+        if let error = Self.accessError(logFolder, R_OK | W_OK | X_OK) {
+            return [RestartProblem(.wal, error)]
+        }
+        if let error = permissionError ?? lostFileError ?? spaceError {
+            return [RestartProblem(.storage, error)]
+        }
+        do throws(CommandError) {
+            try checkStart(next)
+            return []
+        } catch {
+            return [RestartProblem(.configuration, "\(error)")]
+        }
+    }
+
+    /// Makes the decision of a start, without its changes.
+    private func checkStart(_ next: Configuration) throws(CommandError) {
+        let layout = try DataLayout(next.dataDirectory)
+        guard Self.fileID(layout.folder) == Self.fileID(folder) else {
+            throw .refused(
+                "--data-dir is now \(next.dataDirectory), but this member's data is in \(folder)")
+        }
+        let found = try layout.survey(
+            etcd: EtcdFiles(layout, walDirectory: next.walDirectory),
+            logFolder: layout.logFolder(for: next),
+            isLocked: true)
+        let decision = StartDecision(
+            StartFacts(store: found.store, etcd: found.etcd, joins: false, source: .flags))
+        if case .refuse(let refusal) = decision {
+            throw .refused(layout.text(of: refusal, walDirectory: next.walDirectory))
+        }
+        let stored = try withStorageErrors(in: folder) { () throws(StorageError) in
+            try DataDirectory(path: folder, disk: OverlayDisk(takesLocks: false)).identity()
+        }
+        guard decision == .restart, stored?.identity == identity else {
+            throw .refused("\(folder)/\(FileName.identity) is not this member's")
+        }
+    }
+
+    private var permissionError: String? {
+        for directory in [folder, logFolder] {
+            if let error = Self.accessError(directory, R_OK | W_OK | X_OK) { return error }
+            guard case .success(let names) = Result(catching: { try PosixDisk().list(directory) })
+            else {
+                return "\(directory) cannot be listed"
+            }
+            let known =
+                openFiles.map(\.name) + [
+                    FileName.identity, FileName.lock, LogDirectory.ownerName, "log",
+                ]
+            // A segment may be recycled after it was listed.
+            for name in names where known.contains(name) || LogStore.isSegment(name) {
+                let path = "\(directory)/\(name)"
+                if let error = Self.accessError(path, R_OK | W_OK), Self.fileID(path) != nil {
+                    return error
+                }
+            }
+        }
+        return nil
+    }
+
+    private var lostFileError: String? {
+        var lost = openFiles.filter { Self.fileID("\(folder)/\($0.name)") != $0.id }.map {
+            "\(folder)/\($0.name)"
+        }
+        lost += ["\(folder)/\(FileName.identity)"].filter { Self.fileID($0) == nil }
+        // A segment that is no longer in use afterward was released meanwhile.
+        let segments = (log?.segmentPaths ?? []).filter { Self.fileID($0) == nil }
+        lost += segments.filter((log?.segmentPaths ?? []).contains)
+        return lost.first.map { "\($0) was deleted or replaced while the member was running" }
+    }
+
+    private var spaceError: String? {
+        for directory in [folder, logFolder] {
+            var space = statvfs()
+            guard statvfs(directory, &space) == 0 else { continue }
+            // Some file systems report no sizes, or have no fixed number of inodes.
+            let free = UInt64(space.f_bavail) * UInt64(space.f_frsize)
+            if space.f_blocks > 0, free < DiskSpaceMonitor.reserveBytes {
+                return "the disk of \(directory) has only \(Units.size(Int64(free))) free"
+            }
+            if space.f_files > 0, space.f_favail == 0 {
+                return "the disk of \(directory) has no free inodes"
+            }
+        }
+        return nil
+    }
+
+    /// Why this process lacks the access `mode` to a path; nil if it has it.
+    static func accessError(_ path: String, _ mode: Int32) -> String? {
+        guard access(path, mode) != 0 else { return nil }
+        let reason = String(cString: strerror(errno))
+        return "\(path): \(reason), for user \(geteuid())"
+    }
+
+    private static func fileID(_ path: String) -> [UInt64]? {
+        var status = stat()
+        return stat(path, &status) == 0 ? [UInt64(status.st_dev), UInt64(status.st_ino)] : nil
+    }
+}

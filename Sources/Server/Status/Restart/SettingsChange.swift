@@ -1,0 +1,135 @@
+// SettingsChange.swift: whether a member could open its ports and logs with its next settings, and still be reached.
+// Belongs here: comparing the next settings with the running ones. Never here: the store (DirectoryCheck.swift).
+// Peers can test only the running listener, so a change to what it accepts is judged here, or reported as unverified.
+
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Member
+internal import Settings
+internal import Transport
+
+struct SettingsChange {
+    let running: Configuration
+    let next: Configuration
+    /// The URLs at which peers reach this member; empty if it has no peers.
+    let listedURLs: [EndpointURL]
+
+    var problems: [RestartProblem] {
+        var texts = bindErrors + logErrors
+        if next.forceNewCluster {
+            texts.append("--force-new-cluster is set, and can split the cluster: remove it")
+        }
+        let listeners = [
+            listenerProblem("--listen-peer-urls", \.listenPeerURLs, reachedAt: listedURLs),
+            listenerProblem(
+                "--listen-client-urls", \.listenClientURLs, reachedAt: next.advertiseClientURLs),
+        ]
+        return texts.map { RestartProblem(.configuration, $0) }
+            + (listeners + [peerTLSProblem, clientTLSProblem]).compactMap { $0 }
+    }
+
+    private var bindErrors: [String] {
+        func urls(_ settings: Configuration) -> [EndpointURL] {
+            settings.clientListeners.map(\.url) + settings.listenPeerURLs
+                + settings.listenMetricsURLs
+        }
+        return urls(next).compactMap { url in
+            // This process holds its current ports, so for those only the address is tested.
+            let port = urls(running).contains { $0.port == url.port } ? 0 : url.port
+            let error =
+                url.scheme.isUnix
+                ? DirectoryCheck.accessError(DataDirectory.parent(of: url.host), W_OK | X_OK)
+                : ListeningHost.bindError(url.host, port: port)
+            return error.map { "cannot listen on \(url): \($0)" }
+        }
+    }
+
+    private var logErrors: [String] {
+        (next.logOutputs + [next.auditLogOutput].compactMap { $0 }).compactMap { output in
+            guard case .file(let path) = output else { return nil }
+            // Without O_CREAT nothing is changed, and a pipe would block.
+            let descriptor = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC)
+            guard descriptor < 0 else {
+                close(descriptor)
+                return nil
+            }
+            let error =
+                errno == ENOENT
+                ? DirectoryCheck.accessError(DataDirectory.parent(of: path), W_OK | X_OK)
+                : String(cString: strerror(errno))
+            return error.map { "cannot write the log \(path): \($0)" }
+        }
+    }
+
+    private func listenerProblem(
+        _ flag: String, _ urls: KeyPath<Configuration, [EndpointURL]>,
+        reachedAt targets: [EndpointURL]
+    ) -> RestartProblem? {
+        func isServed(_ url: EndpointURL, by settings: Configuration) -> Bool {
+            settings[keyPath: urls].contains { listener in
+                listener.scheme == url.scheme && listener.port == url.port
+                    && (["0.0.0.0", "::", url.host].contains(listener.host)
+                        || SystemResolver().hostLookup()(url.host) == listener.host)
+            }
+        }
+        guard !running[keyPath: urls].allSatisfy({ isServed($0, by: next) }),
+            let lost = targets.first(where: { !isServed($0, by: next) })
+        else { return nil }
+        // A URL that the running listeners do not serve either leads through a proxy or NAT.
+        return RestartProblem(
+            isServed(lost, by: running) ? .configuration : .unverified,
+            "\(flag) has changed, and does not include \(lost)")
+    }
+
+    private var peerTLSProblem: RestartProblem? {
+        guard next.peerTLS != running.peerTLS, listedURLs.contains(where: \.scheme.isSecure) else {
+            return nil
+        }
+        // If both directions use one certificate and verify it, the outgoing trials also show that incoming ones work.
+        var renamed = running.peerTLS
+        (renamed.certFile, renamed.keyFile) = (next.peerTLS.certFile, next.peerTLS.keyFile)
+        (renamed.trustedCAFile, renamed.crlFile) = (
+            next.peerTLS.trustedCAFile, next.peerTLS.crlFile
+        )
+        guard renamed == next.peerTLS, renamed.clientCertFile.isEmpty,
+            running.peerTLS.requiresCertificate
+        else {
+            return RestartProblem(
+                .unverified, "the peer TLS settings have changed, and may reject the other members")
+        }
+        return serverCertificateProblem(next.peerTLS.certFile, for: listedURLs)
+    }
+
+    /// Clients cannot be asked, but they are unaffected as long as the same CAs issue and verify the certificates.
+    private var clientTLSProblem: RestartProblem? {
+        guard next.listenClientURLs.contains(where: \.scheme.isSecure) else { return nil }
+        let trusted = readableCertificates(in: running.trustedCAFile)
+        let nextTrusted = readableCertificates(in: next.trustedCAFile).map(\.keyDigest)
+        let chain = readableCertificates(in: next.certFile)
+        guard
+            next.certFile == running.certFile
+                || chain.contains(where: { trusted.contains(where: $0.isSigned) }),
+            trusted.map(\.keyDigest).allSatisfy(nextTrusted.contains),
+            next.requiresClientCertificate == running.requiresClientCertificate,
+            next.clientAllowedHostnames == running.clientAllowedHostnames,
+            next.clientCRLFile == running.clientCRLFile
+        else {
+            return RestartProblem(
+                .unverified, "the client TLS settings have changed, and may lock out clients")
+        }
+        return next.certFile == running.certFile
+            ? nil : serverCertificateProblem(next.certFile, for: next.advertiseClientURLs)
+    }
+
+    private func serverCertificateProblem(_ file: String, for urls: [EndpointURL])
+        -> RestartProblem?
+    {
+        guard let certificate = readableCertificates(in: file).first else { return nil }
+        let mismatch = CertificateReport(certificate, use: "new", file: file, urls: urls)
+            .hostMismatchText
+        let text =
+            certificate.isForServers ? mismatch : "\(file) lacks the extended key usage serverAuth"
+        return text.map { RestartProblem(.certificate, $0) }
+    }
+}
