@@ -82,3 +82,14 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="MartletCertificateExpiring", certificate="peer"}', value: 1}
+  - name: one restart check keeps failing, one fails once, and one cannot verify a change
+    interval: 1m
+    input_series:
+      - {series: 'martlet_restart_problems{job="etcd", cause="storage"}', values: 1x10}
+      - {series: 'martlet_restart_problems{job="etcd", cause="connection"}', values: 0x9 1}
+      - {series: 'martlet_restart_problems{job="etcd", cause="unverified"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, cause) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="MartletRestartBlocked", cause="storage"}', value: 1}

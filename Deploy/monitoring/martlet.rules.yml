@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires soon"
           advice: New connections fail once it has expired. See Security.md, "Renew certificates".
+      - alert: MartletRestartBlocked
+        expr: martlet_restart_problems{cause!="unverified"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the restart check of {{ $labels.instance }} fails ({{ $labels.cause }})"
+          advice: A member would not come back from a restart. Run "martlet status" before you restart any.
       - alert: MartletBackupFailed
         expr: increase(martlet_backup_failure_total[1h]) > 0
         labels: {severity: warning}
