@@ -13,13 +13,16 @@ struct CommandFlag: Sendable {
     let isBoolean: Bool
     /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
     let isList: Bool
+    /// The value that the flag has if it is given without one; nil if it needs a value.
+    let impliedText: String?
     let defaultText: String
     let help: String
 
     init(
         _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
-        _ help: String
+        implied: String? = nil, _ help: String
     ) {
+        impliedText = implied
         self.isList = isList
         self.name = name
         self.short = short
@@ -58,7 +61,7 @@ struct CommandSpec: Sendable {
     var help: String {
         var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
         for flag in flags {
-            let value = flag.isBoolean ? "" : " VALUE"
+            let value = flag.isBoolean ? "" : flag.impliedText == nil ? " VALUE" : " [VALUE]"
             let suffix = flag.defaultText.isEmpty ? "" : " (default \(flag.defaultText))"
             let short = flag.short.map { "-\($0), " } ?? ""
             lines.append("  \(short)--\(flag.name)\(value)\n        \(flag.help)\(suffix)")
@@ -108,6 +111,8 @@ struct CommandFlags {
                 text = given
             } else if own?.isBoolean == true {
                 text = "true"
+            } else if let implied = own?.impliedText, rest.first?.hasPrefix("-") ?? true {
+                text = implied
             } else if server?.value.isBoolean == true, rest.first.flatMap(FlagValue.boolean) == nil
             {
                 text = "true"

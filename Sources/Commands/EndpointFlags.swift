@@ -4,6 +4,7 @@
 // Source: etcdctl/README.md of etcd.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Glibc
 internal import Machine
@@ -76,6 +77,32 @@ struct EndpointFlags {
         guard !name.isEmpty else { return }
         let password = typed ?? given("password") ?? Self.promptForPassword(of: name)
         login = .with { ($0.name, $0.password) = (name, password) }
+    }
+
+    /// Uses the administrator's files in the output of `martlet init`, whatever the environment says.
+    ///
+    /// - Parameter endpoints: empty for the client URLs of all members that have a folder.
+    init(administratorOf folder: ClusterFolder, endpoints: String) throws(CommandError) {
+        let holder = ClusterFolder.Holder(name: ClusterFolder.administrator, member: nil)
+        tls.trustedCAFile = folder.caFile
+        (tls.certificateFile, tls.keyFile) = (
+            folder.certificateFile(of: holder), folder.keyFile(of: holder)
+        )
+        urls =
+            try endpoints.isEmpty
+            ? folder.holders().compactMap(\.member?.client)
+            : parse(MemberSeeds.words(of: endpoints))
+    }
+
+    /// This command's client certificate and the CA that expires last, as far as they are used and readable.
+    var certificates: [CertificateReport] {
+        guard urls.contains(where: \.scheme.isSecure) else { return [] }
+        let own = readableCertificates(in: tls.certificateFile).first
+        let ca = readableCertificates(in: tls.trustedCAFile).max { $0.notAfter < $1.notAfter }
+        return [(own, "client", tls.certificateFile), (ca, "CA", tls.trustedCAFile)].compactMap {
+            certificate, use, file in
+            certificate.map { CertificateReport($0, use: use, file: file, urls: []) }
+        }
     }
 
     private func parse(_ words: [String]) throws(CommandError) -> [EndpointURL] {

@@ -49,6 +49,9 @@ def test_nothing_is_lost(old, has_wal_dir):
             for release in (binary(), old, binary()):
                 for member in cluster.members:
                     load.warm_up()
+                    is_mixed = any(each.executable == old for each in cluster.members)
+                    martlet("status", f"--can-stop={member.name}", "--wait=40s", f"--endpoints={cluster.endpoints}",
+                            status=4 if is_mixed else 0)
                     member.stop()
                     if release == old and not reads_version_2(old):
                         martlet("downgrade", f"--data-dir={member.data_dir}")

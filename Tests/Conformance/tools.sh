@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # tools.sh: installs what the conformance tests run with, once; running it again costs nothing.
 #   tools.sh           etcdctl 3.4 and 3.5, the Python environments, h2load, curl, sqlite3, openssl, ip,
-#                      promtool, debhelper, helm, the schemas of Kubernetes, haproxy, dnsmasq, mkfs.btrfs
+#                      promtool, debhelper, helm, the schemas of Kubernetes, haproxy, dnsmasq, nft, mkfs.btrfs
 #   tools.sh --etcd    also the etcd 3.4 and 3.5 servers and etcdutl 3.5: for the tests of import and
 #                      export, and for those that validate themselves on etcd (ETCD_BIN)
 #   tools.sh --patroni also Patroni and PostgreSQL of this machine's own suite, and PyPI's newest Patroni: for test_patroni.py
@@ -27,7 +27,8 @@ trap 'rm -rf "$WORK"' EXIT
 # ---- commands of this machine's own suite -------------------------------------------------------
 missing=()
 for pair in ip:iproute2 h2load:nghttp2-client curl:curl sqlite3:sqlite3 openssl:openssl dh:debhelper \
-  haproxy:haproxy dnsmasq:dnsmasq-base jq:jq btrfs:btrfs-progs systemd-sysusers:systemd adduser:adduser; do
+  haproxy:haproxy dnsmasq:dnsmasq-base jq:jq btrfs:btrfs-progs systemd-sysusers:systemd adduser:adduser \
+  nft:nftables; do
   command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)

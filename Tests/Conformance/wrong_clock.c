@@ -1,5 +1,5 @@
 // wrong_clock.c: a library that shifts the wall clock of one process, by the seconds in the file that WRONG_CLOCK names.
-// Belongs here: clock_gettime. Never here: the monotonic clocks, which stay true.
+// Belongs here: clock_gettime, and time for OpenSSL. Never here: the monotonic clocks, which stay true.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdio.h>
@@ -22,4 +22,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     int status = real(clock, time);
     if (status == 0 && clock == CLOCK_REALTIME) time->tv_sec += shift();
     return status;
+}
+
+time_t time(time_t *result) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (result) *result = now.tv_sec;
+    return now.tv_sec;
 }

@@ -1,10 +1,9 @@
 // ClusterPoll.swift: requests reports from all members in parallel, discovering the members from any endpoint.
-// Belongs here: which URLs to query, and why one is unusable. Never here: etcd's responses (EtcdReport.swift).
+// Belongs here: which URLs to query. Never here: etcd's responses (EtcdReport.swift).
 
 internal import Calls
 internal import Diagnostics
 internal import Etcd
-internal import Formatting
 internal import Member
 internal import Server
 internal import Transport
@@ -19,7 +18,9 @@ struct ClusterPoll {
     init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
 
     /// Returns one attempt for each URL that was tried; `deadline` is in monotonic nanoseconds.
-    func run(until deadline: UInt64) -> [Survey.Attempt] {
+    ///
+    /// - Parameter only: the URLs to query; nil for the endpoints and all members that they name.
+    func run(only: [EndpointURL]? = nil, until deadline: UInt64) -> [Survey.Attempt] {
         let parallel = Parallel<Survey.Attempt>()
         var urls: [EndpointURL] = []
         func start(_ url: EndpointURL) {
@@ -27,8 +28,9 @@ struct ClusterPoll {
             urls.append(url)
             parallel.start { [endpoints] in Self.query(url, endpoints, until: deadline) }
         }
-        for url in endpoints.urls + endpoints.guessedURLs { start(url) }
+        for url in only ?? endpoints.urls + endpoints.guessedURLs { start(url) }
         let results = parallel.wait(until: deadline) { attempts in
+            guard only == nil else { return }
             let members = attempts.flatMap { $0?.reports.first?.members ?? [] }
             for url in members.flatMap(\.clientURLs).compactMap(EndpointURL.init(valid:)) {
                 start(url)
@@ -82,42 +84,5 @@ struct ClusterPoll {
         } catch {
             return Survey.Attempt(url: url, failure: explain(error, at: url, target))
         }
-    }
-
-    /// Describes an error, probing the port again to narrow down the cause.
-    private static func explain(_ error: ClientError, at url: EndpointURL, _ target: ClientTarget)
-        -> String
-    {
-        let text = "\(error)"
-        if case .tls = error {
-            return "a certificate or key of this command cannot be used: \(text)"
-        }
-        let fault = ConnectionFault(text)
-        if fault == .refused, url.port == 2379, !url.scheme.isUnix,
-            ClientTarget(host: url.host, port: 2380).acceptsConnections
-        {
-            return
-                "\(url) is closed but the peer port 2380 is open: that member probably is in no cluster yet"
-        }
-        if [.refused, .timedOut, .unknownName].contains(fault) { return text }
-        if case .refused = error { return "\(url): \(text)" }
-        guard let served = target.servedCertificate() else {
-            let isPlain = target.tls != nil && fault != .certificate
-            return isPlain
-                ? "\(url) does not speak TLS, or refuses connections"
-                : "\(url) does not speak gRPC, or refuses connections: \(text)"
-        }
-        guard target.tls != nil else { return "\(url) speaks TLS: use https" }
-        let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])
-        if let mismatch = report.hostMismatchText, text.contains("mismatch") { return mismatch }
-        if text.contains("handshake") {
-            return
-                "\(url): \(text); its certificate is valid until \(Units.time(seconds: served.notAfter))"
-        }
-        // With TLS 1.3 a server rejects the client's certificate only after the handshake, and may just hang up.
-        let own = target.tls?.certificateFile ?? ""
-        return own.isEmpty
-            ? "\(url) probably needs a client certificate: \(text)"
-            : "\(url) probably rejects the client certificate \(own): \(text)"
     }
 }

@@ -25,10 +25,24 @@ enum StatusCommand {
             fileCount: 0,
             flags: [
                 OutputFormat.flag,
-                CommandFlag("timeout", default: "2s", "Time within which the command finishes."),
+                CommandFlag(
+                    "timeout", default: "2s",
+                    "Time within which the command finishes, or each request of --can-stop."),
                 CommandFlag(
                     "ignore", default: "", isList: true,
                     "Comma-separated findings to leave out, such as no-backups."),
+                CommandFlag(
+                    "can-stop", default: "",
+                    "Name or ID of a member. Exits with 0 if the cluster keeps its quorum without it and it can come "
+                        + "back, 2 if not, 3 on an error, and 4 if only the quorum can be verified."
+                ),
+                CommandFlag(
+                    "wait", default: "0s", implied: "5m",
+                    "With --can-stop, how long to wait for a yes; 5m without a value."),
+                CommandFlag(
+                    "bundle", default: "",
+                    "Write a file for a bug report, without keys, values or secrets. Exits with 1 if it is incomplete."
+                ),
             ] + EndpointFlags.all),
         failureStatus: 3, run: run)
 
@@ -48,8 +62,31 @@ enum StatusCommand {
         }
         let endpoints = try EndpointFlags(flags)
         let (began, share) = (MonotonicClock.nanoseconds, UInt64(timeout) * 10_000)
-        let attempts = ClusterPoll(endpoints).run(until: began + 70 * share)
-        var diagnosis = Diagnosis(Survey(attempts: attempts), ignoring: ignored)
+        if flags.isGiven("can-stop") {
+            try flags.refuse(["bundle"], "cannot be used with --can-stop")
+            let wait = UInt64(max(0, try flags.duration("wait").milliseconds)) * 1_000_000
+            let gate = CanStop(
+                word: flags.text("can-stop"), endpoints: endpoints, format: format,
+                pollNanoseconds: 100 * share)
+            Console.finish(try gate.run(until: began + wait), statusIfLost: 3)
+        }
+        try flags.refuse(["wait"], "needs --can-stop")
+        var poll = CheckedPoll(endpoints, until: began + 70 * share)
+        let needsNames = Diagnosis(Survey(attempts: poll.first), ignoring: ignored).findings
+            .contains { queries[$0.kind] != nil }
+        poll.awaitChecks(until: began + (needsNames ? 60 : 88) * share, pollNanoseconds: 70 * share)
+        let attempts = poll.updating(poll.first)
+        var survey = Survey(attempts: attempts)
+        (survey.ownCertificates, survey.ownTime) = (
+            endpoints.certificates, WallClock.secondsSince1970
+        )
+        var diagnosis = Diagnosis(survey, ignoring: ignored)
+        // A bundle is written before the names of prefixes are added, because they are parts of keys.
+        if flags.isGiven("bundle") {
+            let isComplete = try SupportBundle.write(
+                flags.text("bundle"), attempts, diagnosis, endpoints)
+            Console.finish(isComplete ? 0 : 1, statusIfLost: 3)
+        }
         let reached = attempts.filter { attempt in
             attempt.reports.first.map { first in
                 diagnosis.survey.reporting.contains { $0.report == first }
@@ -59,6 +96,18 @@ enum StatusCommand {
         Console.printLine(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
         Console.finish(diagnosis.exitStatus, statusIfLost: 3)
     }
+
+    private static let queries: [Finding.Kind: String] = [
+        .quota: """
+        SELECT printf('The prefix %s has %d key%s, whose current values take %.1f MB.', \
+        iif(prefix = '', '(none)', prefix), keys, iif(keys = 1, '', 's'), bytes / 1e6) \
+        FROM prefixes ORDER BY bytes DESC LIMIT 3
+        """,
+        .busyClient: """
+        SELECT 'It connects from ' || address || iif(user = '', '', ' as ' || user) || '.' FROM clients \
+        ORDER BY requests DESC LIMIT 1
+        """,
+    ]
 
     /// Adds the names of prefixes and clients to the findings; reports omit them, and only root may query them.
     private static func addNames(
@@ -71,17 +120,6 @@ enum StatusCommand {
                 $0.reports[0].busiestPerSecond < $1.reports[0].busiestPerSecond
             })
         else { return }
-        let queries: [Finding.Kind: String] = [
-            .quota: """
-            SELECT printf('The prefix %s has %d key%s, whose current values take %.1f MB.', \
-            iif(prefix = '', '(none)', prefix), keys, iif(keys = 1, '', 's'), bytes / 1e6) \
-            FROM prefixes ORDER BY bytes DESC LIMIT 3
-            """,
-            .busyClient: """
-            SELECT 'It connects from ' || address || iif(user = '', '', ' as ' || user) || '.' FROM clients \
-            ORDER BY requests DESC LIMIT 1
-            """,
-        ]
         let pending = diagnosis.findings.enumerated().compactMap { index, finding in
             queries[finding.kind].map { (index: index, sql: $0) }
         }

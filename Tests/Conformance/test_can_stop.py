@@ -1,0 +1,100 @@
+"""test_can_stop.py: `martlet status --can-stop`, and the findings and the metric of the restart checks.
+
+Belongs here: single cases and their messages. Never here: random combinations (test_can_stop_seeded.py).
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import urllib.request
+
+import pytest
+
+from cluster import Cluster, wait_until
+from hosts import running_hosts
+from latent_faults import LATENT
+from migration import martlet
+from server import HOST, binary, free_port
+from status import finding, flags_of, healthy
+
+pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
+
+
+@pytest.fixture
+def hosts(tmp_path):
+    with running_hosts(tmp_path) as running:
+        yield running
+
+
+def test_the_gate_waits_for_the_member_that_was_stopped(hosts):
+    first, second, _ = hosts.all
+    assert hosts.can_stop(first, "--wait").stdout.startswith("yes: ")
+    first.stop()
+    refusal = hosts.can_stop(second, "-f", "json")
+    assert (refusal.returncode, json.loads(refusal.stdout)["can_stop"]) == (2, "no")
+    assert "n0 does not respond." in json.loads(refusal.stdout)["reasons"]
+    assert hosts.can_stop(first).returncode == 2
+    words = [binary(), "status", "--can-stop", second.name, "--wait", "60s", *hosts.flags]
+    with subprocess.Popen(words, stderr=subprocess.PIPE, text=True) as gate:
+        assert gate.stderr.readline().startswith("waiting: ")
+        first.start()
+        assert gate.wait() == 0
+    for name in "", "n9":
+        assert "exactly one of n0" in martlet("status", f"--can-stop={name}", *hosts.flags, status=3).stderr
+
+
+@pytest.mark.parametrize(("fault", "kind", "words"), [
+    ("firewall drops new connections", "new-connections", "nft list ruleset"),
+    ("name is gone", "new-connections", "DNS record of n1.test"),
+    ("certificate of another CA", "new-connections", "needs both CAs"),
+    ("other data directory", "restart-blocked", "--data-dir is now"),
+    ("WAL is deleted", "restart-blocked", ".wal was deleted"),
+])
+def test_a_latent_fault_is_not_healthy(hosts, fault, kind, words):
+    LATENT[fault](*hosts.all[:2])
+    assert hosts.can_stop(hosts.all[0]).returncode == 2
+    assert finding(kind, *hosts.flags, saying=words)[1]["state"] == "degraded"
+    wait_until(lambda: hosts.accepts_write(hosts.all[1]), "the cluster still serves")
+
+
+def test_the_metric_shows_a_fault_that_nobody_asked_about(hosts):
+    def metrics():
+        with urllib.request.urlopen(f"http://{hosts.all[0].address}:2381/metrics", timeout=30) as response:
+            return response.read().decode()
+
+    assert 'martlet_restart_problems{cause="storage"} 0' in metrics()
+    LATENT["database is read-only"](*hosts.all[:2])
+    wait_until(lambda: 'martlet_restart_problems{cause="storage"} 1' in metrics(), "a periodic check", 90)
+
+
+def test_a_change_that_cannot_be_tested_is_unknown(hosts):
+    hosts.all[0].set("ETCD_PEER_CERT_ALLOWED_CN", "other")
+    hosts.all[0].set("ETCD_MARTLET_MEMBERS", "")
+    verdict = hosts.can_stop(hosts.all[0], "--wait=40s")
+    assert verdict.returncode == 4
+    assert "peer TLS settings have changed" in verdict.stdout
+
+
+def test_the_configuration_file_is_read_again(tmp_path):
+    file, url = tmp_path / "etcd.yaml", f"http://{HOST}:{free_port()}"
+    text = (f"data-dir: {tmp_path}/data\nlisten-client-urls: {url}\nadvertise-client-urls: {url}\n"
+            f"listen-peer-urls: http://{HOST}:{free_port()}\n")
+    file.write_text(text)
+    flags = f"--endpoints={url}", "--ignore=no-backups"
+    with subprocess.Popen([binary(), f"--config-file={file}"]) as process:
+        try:
+            healthy(*flags)
+            file.write_text(text + "max-txn-ops: many\n")
+            finding("restart-blocked", *flags, saying="max-txn-ops")
+            file.write_text(text)
+            healthy(*flags)
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_one_or_two_voters_lose_their_quorum(size):
+    with Cluster(size) as cluster:
+        verdict = martlet("status", "--can-stop=n0", "--timeout=20s", *flags_of(cluster), status=2)
+        assert f"a quorum is {size}" in verdict.stdout
