@@ -10,9 +10,9 @@ internal import Server
 internal import Transport
 
 enum CertCommand {
-    static let all = [list, renew, addMember, addClient]
+    static let all = [list, renew, addMember, addClient, RotateCACommand.command]
 
-    private static let folderFlag = CommandFlag(
+    static let folderFlag = CommandFlag(
         "dir", default: ".", "Directory that \"martlet init\" wrote.")
 
     // MARK: list
@@ -26,7 +26,7 @@ enum CertCommand {
                 is unreadable, does not fit its key, is not from this CA, or expires within 14 days. "martlet status"
                 shows the certificates that the members actually use.
                 """,
-            fileCount: 0, flags: [folderFlag]),
+            fileCount: 0, flags: [folderFlag, OutputFormat.flag]),
         run: listAll)
 
     private static func listAll(_ flags: CommandFlags) throws(CommandError) {
@@ -38,9 +38,19 @@ enum CertCommand {
             ? try folder.ca().certificate
             : try refusingOnError { try Certificate.first(in: folder.caFile) }
         var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
-        var due: [String] = []
+        let format = try OutputFormat(flags)
+        var (due, objects) = ([String](), [JSON]())
         for holder in [nil] + holders.map(Optional.some) {
             let start = [holder?.name ?? ClusterFolder.caName, holder?.stem ?? "CA"]
+            func addObject(_ certificate: Certificate?, state: String) {
+                objects.append(
+                    JSON([
+                        ("name", JSON(start[0])), ("kind", JSON(start[1].lowercased())),
+                        ("expires", JSON(certificate.map { Units.time(seconds: $0.notAfter) })),
+                        ("hosts", JSON(strings: certificate?.hosts ?? [])), ("state", JSON(state)),
+                        ("needs_renewal", JSON(due.last == start[0])),
+                    ]))
+            }
             do throws(TransportError) {
                 var (certificate, fault) = (ca, String?.none)
                 if let holder {
@@ -55,12 +65,15 @@ enum CertCommand {
                     certificate.hosts.isEmpty ? "-" : certificate.hosts.joined(separator: ",")
                 rows.append(start + [Units.time(seconds: certificate.notAfter), state, hosts])
                 if fault != nil || left < CertificateReport.noticeSeconds { due.append(start[0]) }
+                addObject(certificate, state: state)
             } catch {
                 rows.append(start + ["\(error)"])
                 due.append(start[0])
+                addObject(nil, state: "\(error)")
             }
         }
-        Console.printLine(TextTable.lines(rows).joined(separator: "\n"))
+        if !format.isJSON { Console.printLine(TextTable.lines(rows).joined(separator: "\n")) }
+        try format.finish([("certificates", JSON(objects))])
         guard due.isEmpty else {
             throw .refused(
                 "renew \(due.joined(separator: ", ")): martlet cert renew --dir \(folder.path.shellWord)"
@@ -96,7 +109,7 @@ enum CertCommand {
         run: renewSome)
 
     private static func renewSome(_ flags: CommandFlags) throws(CommandError) {
-        let folder = ClusterFolder(flags.text("dir"))
+        let folder = try ClusterFolder(locking: flags.text("dir"))
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
         var ca = try folder.ca()
         var holders = try folder.holders()
@@ -146,7 +159,7 @@ enum CertCommand {
         run: addOneMember)
 
     private static func addOneMember(_ flags: CommandFlags) throws(CommandError) {
-        let folder = ClusterFolder(flags.text("dir"))
+        let folder = try ClusterFolder(locking: flags.text("dir"))
         let member = try MemberPlan(flags.files[0])
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
         let ca = try validCA(of: folder)
@@ -185,7 +198,7 @@ enum CertCommand {
         run: addOneClient)
 
     private static func addOneClient(_ flags: CommandFlags) throws(CommandError) {
-        let folder = ClusterFolder(flags.text("dir"))
+        let folder = try ClusterFolder(locking: flags.text("dir"))
         let client = ClusterFolder.Holder(name: flags.files[0], member: nil)
         try MemberPlan.check(name: client.name)
         let days = try InitCommand.days(flags)

@@ -43,6 +43,14 @@ struct ClusterFolder {
         self.path = String(trimmed)
     }
 
+    /// Also keeps other commands from changing the directory until this process exits.
+    init(locking path: String) throws(CommandError) {
+        self.init(path)
+        try checkExists()
+        // Some network file systems cannot lock a directory, which is no reason to refuse.
+        _ = flock(open("\(self.path)/ca", O_RDONLY | O_CLOEXEC), LOCK_EX)
+    }
+
     var caFile: String { "\(path)/ca/ca.pem" }
 
     private var hostsFile: String { "\(path)/ca/san" }
@@ -163,11 +171,13 @@ struct ClusterFolder {
     }
 
     /// Issues a new certificate; an existing key is reused, so the two match even if only one is copied to the host.
-    func renew(_ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int)
+    func renew(
+        _ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int, replacesKey: Bool = false
+    )
         throws(CommandError)
     {
         let keyFile = keyFile(of: holder)
-        let hasKey = InputFile.isFile(keyFile)
+        let hasKey = !replacesKey && InputFile.isFile(keyFile)
         let key = try refusingOnError { try hasKey ? PrivateKey(in: keyFile) : PrivateKey() }
         var kept: [String] = []
         do throws(TransportError) {

@@ -1,0 +1,126 @@
+// RotateCACommand.swift: `martlet cert rotate-ca`: replaces a cluster's CA in steps that cannot be taken too early.
+// Belongs here: the flags, the order of the steps, and the instructions. Never here: files (CARotation.swift), the
+// checks of the cluster (RotationGate.swift).
+
+internal import Member
+internal import Offline
+
+enum RotateCACommand {
+    private typealias Step = CARotation.Step
+
+    static let command = Command(
+        words: ["cert", "rotate-ca"],
+        spec: CommandSpec(
+            usage: "cert rotate-ca [STEP]", purpose: "replace the CA without downtime",
+            summary: """
+                Replaces the CA in four steps: "trust" adds a new CA to every ca.pem, "issue" replaces the
+                certificates, "retire" removes the old CA, and "finish" verifies the result. Copy the files to the
+                members and clients after each step. A step is refused until the previous one has reached every
+                member, and can be repeated. Without STEP, the command shows what to do next. It connects with the
+                files in the folder admin.
+                """,
+            fileCount: 0, takesMoreFiles: true,
+            flags: [
+                CertCommand.folderFlag, InitCommand.daysFlag,
+                CommandFlag(
+                    "clients-updated", default: "false",
+                    "Confirms that all clients use the previous step's files."),
+                CommandFlag(
+                    "new-client-keys", default: "false",
+                    "With \"issue\", also replace the clients' keys, as after a leak."),
+                CommandFlag(
+                    "endpoints", default: "",
+                    "Client URLs of members. Defaults to those in their folders."),
+            ]),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let folder = try ClusterFolder(locking: flags.text("dir"))
+        var rotation = try CARotation(in: folder)
+        guard let word = flags.files.first else {
+            return try instruct(after: rotation?.step, folder)
+        }
+        guard flags.files.count == 1, let step = Step(name: word) else {
+            throw .usage("STEP must be trust, issue, retire or finish")
+        }
+        let (days, replacesKeys) = (
+            try InitCommand.days(flags), try flags.boolean("new-client-keys")
+        )
+        let next = rotation?.step.next ?? .trust
+        guard step == next || step == rotation?.step else {
+            let state =
+                rotation.map { "the last step was \"\($0.step)\"" } ?? "no rotation is under way"
+            throw .refused(
+                "\(state), so nothing was changed. The next command is: \(line(next, folder))")
+        }
+        if step != .issue { try flags.refuse(["new-client-keys"], "belongs to the step \"issue\"") }
+        if step == next {
+            if let rotation, try rotation.writeFiles(days: days) {
+                try instruct(after: rotation.step, folder)
+                throw .refused(
+                    "the files of the step \"\(rotation.step)\" were incomplete, and were written only now"
+                )
+            }
+            try checkReady(for: step, RotationGate(folder: folder, rotation: rotation), flags)
+            if step == .finish, let kept = try rotation?.finish() {
+                return Console.printLine(
+                    "The rotation is complete: no member trusts the old CA. You may delete \(kept.shellWord)."
+                )
+            }
+            try rotation?.advance(replacingClientKeys: replacesKeys)
+            if rotation == nil { rotation = try CARotation(beginningIn: folder, days: days) }
+        } else if replacesKeys, rotation?.replacesClientKeys == false {
+            throw .refused(
+                "\"issue\" has already kept the clients' keys: finish this rotation, and begin another"
+            )
+        }
+        try rotation?.writeFiles(days: days)
+        try instruct(after: step, folder)
+    }
+
+    private static func checkReady(for step: Step, _ gate: RotationGate, _ flags: CommandFlags)
+        throws(CommandError)
+    {
+        var obstacles = try gate.obstacles(
+            EndpointFlags(administratorOf: gate.folder, endpoints: flags.text("endpoints")))
+        if [.issue, .retire].contains(step), try !flags.boolean("clients-updated") {
+            obstacles.append(
+                "clients cannot be checked: once all have loaded their new files, add --clients-updated"
+            )
+        }
+        guard obstacles.isEmpty else {
+            throw .refused(
+                (["it is too early for \"\(step)\", so nothing was changed:"]
+                    + obstacles.map { RowText.line("  - \($0)") })
+                    .joined(separator: "\n"))
+        }
+        // A member may have received its files just before its check.
+        CheckedPoll.awaitCaches()
+    }
+
+    private static func instruct(after step: Step?, _ folder: ClusterFolder) throws(CommandError) {
+        guard let step else {
+            return Console.printLine(
+                "No rotation is under way. To begin one, run: \(line(.trust, folder))")
+        }
+        let holders = try folder.holders()
+        let files = step == .issue ? "*.{key,pem}" : "ca.pem"
+        let clients = holders.filter { $0.member == nil }.map(\.name).joined(separator: ", ")
+        var lines = [
+            "Step \(step.rawValue + 1) of 4, \"\(step)\". Copy the files; members load them without a restart:"
+        ]
+        lines += holders.compactMap(\.member).map {
+            "    \(InitCommand.copyCommand(folder, $0, files: files))"
+        }
+        lines += [
+            "Give each client (\(clients)) the \(files) of its folder. Restart those that read it only at startup.",
+            "Then run: \(line(step.next, folder))",
+        ]
+        Console.printLine(lines.joined(separator: "\n"))
+    }
+
+    private static func line(_ step: Step, _ folder: ClusterFolder) -> String {
+        "martlet cert rotate-ca \(step) --dir \(folder.path.shellWord)"
+            + ([.issue, .retire].contains(step) ? " --clients-updated" : "")
+    }
+}
