@@ -38,7 +38,12 @@ struct PeerCommandClient {
         } catch {
             throw .usage("\(error)")
         }
-        if !isConfigured { try Self.checkEndpoints(include: configuration) }
+        guard isConfigured || Self.endpointsInclude(configuration) else {
+            throw .usage(
+                "ETCDCTL_ENDPOINTS names no member on this machine, and this command cannot use it: it needs a "
+                    + "member's certificate or join token. Run it on a member's machine, or unset the variable"
+            )
+        }
         let wait = try flags.duration("wait")
         deadline = MonotonicClock.nanoseconds + UInt64(max(0, wait.milliseconds)) * 1_000_000
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
@@ -53,16 +58,17 @@ struct PeerCommandClient {
         }
     }
 
-    /// Refuses to act on this machine's cluster while etcdctl's variable points to another.
-    private static func checkEndpoints(include own: Configuration) throws(CommandError) {
+    /// Whether etcdctl's variable is unset or names this machine's member, rather than another cluster.
+    static func endpointsInclude(_ own: Configuration, comparesPorts: Bool = false) -> Bool {
         let words = MemberSeeds.words(of: ProcessArguments.environment["ETCDCTL_ENDPOINTS"] ?? "")
         let urls = words.compactMap { EndpointURL(valid: $0.contains("://") ? $0 : "http://\($0)") }
         let hosts = own.advertiseClientURLs.map(\.host) + ["localhost", "127.0.0.1", "::1"]
-        guard !urls.isEmpty, !urls.contains(where: { $0.scheme.isUnix || hosts.contains($0.host) })
-        else { return }
-        throw .usage(
-            "ETCDCTL_ENDPOINTS names no member on this machine, and this command cannot use it: it needs a member's "
-                + "certificate or join token. Run it on a member's machine, or unset the variable")
+        let ports = (own.advertiseClientURLs + own.listenClientURLs).map(\.port)
+        return urls.isEmpty
+            || urls.contains {
+                $0.scheme.isUnix
+                    || hosts.contains($0.host) && (!comparesPorts || ports.contains($0.port))
+            }
     }
 
     /// Probes one element of `--members`; returns the first responding address and its response, or nil.

@@ -82,9 +82,9 @@ def test_offline_commands_read_the_servers_variables(tmp_path, monkeypatch):
     assert "from-file" in martlet("recover", "--dry-run", "--data-dir=configured").stdout
 
 
-def test_scale_does_not_act_on_this_machine_while_etcdctl_points_elsewhere(monkeypatch):
+def test_bootstrap_does_not_act_on_this_machine_while_etcdctl_points_elsewhere(monkeypatch):
     monkeypatch.setenv("ETCDCTL_ENDPOINTS", "https://n1.invalid:2379")
-    refused("scale", "3", saying="ETCDCTL_ENDPOINTS names no member on this machine", status=2)
+    refused("bootstrap", saying="ETCDCTL_ENDPOINTS names no member on this machine", status=2)
 
 
 @pytest.mark.cluster

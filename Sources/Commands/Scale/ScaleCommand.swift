@@ -3,8 +3,11 @@
 
 internal import Etcd
 internal import Formatting
+internal import Glibc
+internal import Machine
 internal import Member
 internal import Offline
+internal import Settings
 internal import Storage
 
 enum ScaleCommand {
@@ -15,13 +18,13 @@ enum ScaleCommand {
             summary: """
                 Sets the desired cluster size; 0 clears it. Surplus members leave one at a time: first those that are
                 down, then the last by name. New members may join up to that size. Not needed on Kubernetes: see
-                "martlet leave".
+                "martlet leave". It connects with etcdctl's flags and variables, or as the member on this machine.
                 """,
             fileCount: 1,
             flags: [
                 CommandFlag("dry-run", default: "false", "Only show which members would leave."),
                 MembersCommand.wait("1m"),
-            ], shared: MembersCommand.shared),
+            ] + EndpointFlags.all, shared: MembersCommand.shared),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
@@ -29,10 +32,10 @@ enum ScaleCommand {
             throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)")
         }
         let isDryRun = try flags.boolean("dry-run")
-        let client = try PeerCommandClient(flags)
+        let client = try client(for: flags)
         let members = try client.members()
         let plan = ScalePlan(
-            members: members, down: client.unavailableMembers(among: members), count: count)
+            members: members, down: try client.unavailableMembers(among: members), count: count)
         for member in plan.stayingDown {
             Console.warn("martlet: warning: \(label(member)) is down, and stays a member")
         }
@@ -51,24 +54,42 @@ enum ScaleCommand {
                 + (isDryRun ? "; dry run: nothing was changed" : ""))
     }
 
+    /// Prefers a member's own credentials, which also work with older releases.
+    private static func client(for flags: CommandFlags) throws(CommandError) -> any ScaleClient {
+        let hasVariable = ProcessArguments.environment["ETCDCTL_ENDPOINTS"]?.isEmpty == false
+        let isMember =
+            !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
+            || isLocalMemberUsable
+        if EndpointFlags.all.contains(where: { flags.isGiven($0.name) }) || hasVariable && !isMember
+        {
+            return try AdministratorScaleClient(flags)
+        }
+        return try PeerCommandClient(flags)
+    }
+
+    /// Whether this machine has a member that ETCDCTL_ENDPOINTS names, and whose secrets this user can read.
+    private static var isLocalMemberUsable: Bool {
+        guard let member = LocalMember.find(),
+            case .success(let own) = Result(catching: { try member.load().configuration })
+        else { return false }
+        return PeerCommandClient.endpointsInclude(own, comparesPorts: true)
+            && [own.peerTLS.outgoingKeyFile, own.joinTokenFile].allSatisfy {
+                $0.isEmpty || access(member.path($0), R_OK) == 0
+            }
+    }
+
     private static func remove(
-        _ member: MemberRow, among members: [MemberRow], by client: PeerCommandClient
+        _ member: MemberRow, among members: [MemberRow], by client: any ScaleClient
     )
         throws(CommandError)
     {
-        let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
-        // With authentication on, only the leader accepts this request, so try every remaining member.
-        let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
-            EndpointURL.init(valid:))
         while true {
-            let outcome = client.propose(.declareRequest, request, at: urls)
+            let reason = client.remove(member, among: members)
             guard try client.members().contains(where: { $0.id == member.id }) else { return }
-            let reason =
-                outcome.refusal ?? "a member runs an older release; use \"etcdctl member remove\""
             try client.pause(
-                .wait(
+                because:
                     "the size is unchanged, because \(label(member)) could not be removed: \(reason)"
-                ))
+            )
         }
     }
 

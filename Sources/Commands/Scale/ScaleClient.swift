@@ -1,0 +1,122 @@
+// ScaleClient.swift: the two ways in which `martlet scale` reaches a cluster: as a member, or as its administrator.
+// Belongs here: the requests and their retries. Never here: which members leave (ScalePlan.swift).
+
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Storage
+
+protocol ScaleClient {
+    func members() throws(CommandError) -> [MemberRow]
+    func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64]
+    /// Tries once to remove a member, and returns what to report if it is still there afterward.
+    func remove(_ member: MemberRow, among members: [MemberRow]) -> String
+    func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError)
+        -> DeclareMembersResponse
+    /// Waits before the next attempt; throws `reason` once the deadline has passed.
+    func pause(because reason: String) throws(CommandError)
+}
+
+extension PeerCommandClient: ScaleClient {
+    func remove(_ member: MemberRow, among members: [MemberRow]) -> String {
+        let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
+        // With authentication on, only the leader accepts this request, so try every remaining member.
+        let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
+            EndpointURL.init(valid:))
+        return propose(.declareRequest, request, at: urls).refusal
+            ?? "a member runs an older release; use \"etcdctl member remove\""
+    }
+
+    func pause(because reason: String) throws(CommandError) { try pause(.wait(reason)) }
+}
+
+/// Uses the client URLs, with etcdctl's flags and variables.
+struct AdministratorScaleClient: ScaleClient {
+    private let endpoints: EndpointFlags
+    private let deadline: UInt64
+
+    /// A member that does not respond within this time counts as down.
+    private static let pollNanoseconds: UInt64 = 5_000_000_000
+    /// Errors that no retry resolves.
+    private static let finalErrors = [
+        "permission denied", "user name", "authentication failed", "--martlet-members",
+        "unknown service", "unknown method",
+    ]
+
+    init(_ flags: CommandFlags) throws(CommandError) {
+        endpoints = try EndpointFlags(flags)
+        deadline =
+            MonotonicClock.nanoseconds + UInt64(max(0, try flags.duration("wait").milliseconds))
+            * 1_000_000
+    }
+
+    func members() throws(CommandError) -> [MemberRow] {
+        try declareDesiredSize(PeerCommandClient.sizeQuery).members.map(MemberRow.init)
+    }
+
+    func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64] {
+        while true {
+            let survey = Survey(
+                attempts: ClusterPoll(endpoints).run(
+                    until: MonotonicClock.nanoseconds + Self.pollNanoseconds))
+            guard survey.foreign.isEmpty else {
+                throw .refused("the endpoints belong to different clusters: see \"martlet status\"")
+            }
+            // Only the leader's report shows that a member is down, rather than cut off from the one that was asked.
+            if survey.tolerance >= 0, let leader = survey.leader?.report {
+                let connected = leader.links.filter { $0.isConnected && !$0.isUnresponsive }.map(
+                    \.member)
+                return survey.members.filter {
+                    !survey.isFollowing($0) && !connected.contains($0.row.id)
+                }.map(\.row.id)
+            }
+            try pause(because: "the leader cannot be asked")
+        }
+    }
+
+    func remove(_ member: MemberRow, among members: [MemberRow]) -> String {
+        do throws(CommandError) {
+            let _: BootstrapResponse = try call(
+                .memberRemove, MemberRemoveRequest.with { $0.id = member.id })
+            return "it is still listed"
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError)
+        -> DeclareMembersResponse
+    {
+        while true {
+            do throws(CommandError) {
+                return try call(.scale, request)
+            } catch {
+                if Self.finalErrors.contains(where: { "\(error)".contains($0) }) { throw error }
+                try pause(because: "\(error)")
+            }
+        }
+    }
+
+    func pause(because reason: String) throws(CommandError) {
+        guard MonotonicClock.nanoseconds < deadline else { throw .refused("timed out: \(reason)") }
+        usleep(500_000)
+    }
+
+    /// Tries each endpoint, because a member that accepts connections may still have no leader.
+    private func call<Response: WireDecodable>(_ method: Method, _ request: some WireMessage)
+        throws(CommandError) -> Response
+    {
+        var reasons: [String] = []
+        for url in endpoints.urls {
+            do throws(CommandError) {
+                return try MemberConnection(endpoints.only(url)).call(method, request)
+            } catch {
+                if !reasons.contains("\(error)") { reasons.append("\(error)") }
+            }
+        }
+        throw .refused(reasons.joined(separator: "; "))
+    }
+}
