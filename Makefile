@@ -58,7 +58,8 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
+        unit unit-build unit-run conformance conformance-ready test crash soak restarts \
+        statefulset upgrade patroni browser v2 \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
@@ -84,6 +85,7 @@ help:
 	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
 	@echo '  make format          format the Swift sources'
 	@echo '  make crash           kill -9 under load and check that no acknowledged write is lost (ROUNDS=200)'
+	@echo '  make restarts        compare status --can-stop with 200 real restarts, and rotate CAs in random order'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
@@ -225,6 +227,11 @@ crash: build
 soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
 
 # The second pytest run has etcdctl's own performance and data size checks, which take minutes.
+restarts: build
+	Tests/Conformance/tools.sh --etcd
+	cd Tests/Conformance && $(PYTEST) -q -s -m slow test_can_stop_seeded.py
+	cd Tests/Conformance && $(PYTEST) -q -m slow -n 4 test_rotate_ca.py
+
 soak: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
