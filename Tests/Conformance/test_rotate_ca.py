@@ -86,7 +86,11 @@ def test_each_step_waits_for_the_last_member_and_no_request_fails(hosts):
             assert files(hosts.out) == before
             hosts.copy_certificates(hosts.all[2])
         take_step(hosts, "finish")
+    take_step(hosts, "finish")
     new = files(hosts.out)
+    (hosts.out / "n0/ca.pem").write_bytes(old["n0/ca.pem"])
+    martlet("cert", "renew", "n0", "--dir", hosts.out)
+    assert files(hosts.out)["n0/ca.pem"] == new["n0/ca.pem"]
     assert all(new[name] != old[name] for name in ("ca/ca.key", "n0/member.key"))
     restart_all(hosts)
     retired = grpc.ssl_channel_credentials(new["admin/ca.pem"], old["admin/client.key"], old["admin/client.pem"])
@@ -125,7 +129,9 @@ def test_an_interrupted_step_is_resumed_and_a_stale_directory_is_refused(hosts, 
     take_step(hosts, "issue", "--new-client-keys")
     # As if the command had been killed between a key and its certificate.
     shutil.copy(stale / "admin/client.pem", hosts.out / "admin")
-    assert "were incomplete" in rotate(hosts, "retire", "--clients-updated").stderr
+    for words in [], ["retire", "--clients-updated"]:
+        assert "copy none yet" in rotate(hosts, *words).stderr
+    take_step(hosts, "issue")
     assert files(hosts.out)["admin/client.key"] != files(stale)["admin/client.key"]
     for host in hosts.all:
         hosts.copy_certificates(host)

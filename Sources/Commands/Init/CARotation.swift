@@ -74,14 +74,30 @@ struct CARotation {
         step = step.next
     }
 
-    /// Brings all folders to the current step; returns whether any file had to be changed.
+    /// Whether all files of the current step have been written.
+    func isWritten() throws(CommandError) -> Bool {
+        try pendingCAFiles().count + pendingHolders().count == 0
+    }
+
+    /// Brings all folders to the current step.
     ///
     /// Members always get new keys. A client may read its files at any moment, so a new key could fail a connection.
-    @discardableResult
-    func writeFiles(days: Int) throws(CommandError) -> Bool {
-        let holders = try folder.holders()
-        var hasChanged = false
-        for file in holders.map({ "\(folder.path)/\($0.name)/ca.pem" }) + [folder.caFile] {
+    func writeFiles(days: Int) throws(CommandError) {
+        for (file, text) in try pendingCAFiles() { try folder.write(file, text) }
+        guard step > .trust else { return }
+        try folder.write("\(folder.path)/ca/ca.key", new.key.pem)
+        let ca = try folder.ca()
+        for holder in try pendingHolders() {
+            try folder.renew(
+                holder, ca, hosts: [], days: days,
+                replacesKey: holder.member != nil || replacesClientKeys)
+        }
+    }
+
+    private func pendingCAFiles() throws(CommandError) -> [(file: String, text: String)] {
+        let files =
+            try folder.holders().map { "\(folder.path)/\($0.name)/ca.pem" } + [folder.caFile]
+        return files.compactMap { file in
             let present = readableCertificates(in: file)
             // Prefer the file's own copy of a CA, which may have been renewed since the rotation began.
             let wanted = (step == .trust ? [old, new] : step == .issue ? [new, old] : [new]).map {
@@ -90,27 +106,21 @@ struct CARotation {
             }
             let all =
                 wanted + present.filter { !$0.belongs(to: old.key) && !$0.belongs(to: new.key) }
-            guard all.map(\.pem) != present.map(\.pem) else { continue }
-            try folder.write(file, all.map(\.pem).joined())
-            hasChanged = true
+            return all.map(\.pem) == present.map(\.pem) ? nil : (file, all.map(\.pem).joined())
         }
-        guard step > .trust else { return hasChanged }
-        try folder.write("\(folder.path)/ca/ca.key", new.key.pem)
-        let ca = try folder.ca()
-        for holder in holders {
-            let certificate = readableCertificates(in: folder.certificateFile(of: holder)).first
-            guard certificate?.isSigned(by: ca.certificate) != true else { continue }
-            try folder.renew(
-                holder, ca, hosts: [], days: days,
-                replacesKey: holder.member != nil || replacesClientKeys)
-            hasChanged = true
+    }
+
+    private func pendingHolders() throws(CommandError) -> [ClusterFolder.Holder] {
+        try folder.holders().filter {
+            step > .trust
+                && readableCertificates(in: folder.certificateFile(of: $0)).first?.isSigned(
+                    by: new.certificate) != true
         }
-        return hasChanged
     }
 
     /// Ends the rotation, and returns the folder that keeps the old CA.
     func finish() throws(CommandError) -> String {
-        let kept = "\(folder.path)/ca/retired-\(old.certificate.keyDigest)"
+        let kept = "\(folder.path)/ca/\(ClusterFolder.retiredPrefix)\(old.certificate.keyDigest)"
         try refusingOnError {
             try folder.disk.rename(path, to: kept)
             try folder.disk.syncDirectory("\(folder.path)/ca")

@@ -34,10 +34,12 @@ struct ClusterCA {
     }
 
     /// The contents of a ca.pem: this CA, plus any other CAs in `files`, which exist during a CA rotation.
-    func bundle(keepingOthersIn files: [String]) -> String {
+    func bundle(keepingOthersIn files: [String], except retired: [String] = []) -> String {
         var texts = [certificate.pem]
         for other in files.flatMap(readableCertificates) where !other.belongs(to: key) {
-            if !texts.contains(other.pem) { texts.append(other.pem) }
+            if !texts.contains(other.pem), !retired.contains(other.keyDigest) {
+                texts.append(other.pem)
+            }
         }
         return texts.joined()
     }

@@ -32,6 +32,7 @@ struct ClusterFolder {
 
     static let administrator = "admin"
     static let caName = "ca"
+    static let retiredPrefix = "retired-"
     private static let settingsName = "martlet.env"
 
     let path: String
@@ -76,6 +77,14 @@ struct ClusterFolder {
                     + "CA back, or see \"Rotate the CA\" in Security.md")
         }
         return ca
+    }
+
+    /// The key digests of the CAs that rotations have replaced.
+    func retiredCAs() throws(CommandError) -> [String] {
+        try refusingOnError { try disk.list("\(path)/ca") }.filter {
+            $0.hasPrefix(Self.retiredPrefix)
+        }
+        .map { String($0.dropFirst(Self.retiredPrefix.count)) }
     }
 
     /// The extra hosts that every member's certificate covers, such as a load balancer's name.
@@ -191,7 +200,7 @@ struct ClusterFolder {
             holder, key, ca, hosts: try kept + sharedHosts() + hosts, days: days)
         let trusted = "\(path)/\(holder.name)/ca.pem"
         if !hasKey { try write(keyFile, key.pem) }
-        try write(trusted, ca.bundle(keepingOthersIn: [trusted, caFile]))
+        try write(trusted, ca.bundle(keepingOthersIn: [trusted, caFile], except: try retiredCAs()))
         try write(certificateFile(of: holder), certificate.pem)
     }
 

@@ -37,6 +37,11 @@ enum RotateCACommand {
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let folder = try ClusterFolder(locking: flags.text("dir"))
         var rotation = try CARotation(in: folder)
+        if let rotation, flags.files != ["\(rotation.step)"], try !rotation.isWritten() {
+            throw .refused(
+                "the files are incomplete, so copy none yet. First run: \(line(rotation.step, folder))"
+            )
+        }
         guard let word = flags.files.first else {
             return try instruct(after: rotation?.step, folder)
         }
@@ -47,6 +52,10 @@ enum RotateCACommand {
             try InitCommand.days(flags), try flags.boolean("new-client-keys")
         )
         let next = rotation?.step.next ?? .trust
+        if step == .finish, rotation == nil, try !folder.retiredCAs().isEmpty {
+            try checkReady(for: step, RotationGate(folder: folder, rotation: nil), flags)
+            return Console.printLine("The last rotation is complete.")
+        }
         guard step == next || step == rotation?.step else {
             let state =
                 rotation.map { "the last step was \"\($0.step)\"" } ?? "no rotation is under way"
@@ -55,17 +64,13 @@ enum RotateCACommand {
         }
         if step != .issue { try flags.refuse(["new-client-keys"], "belongs to the step \"issue\"") }
         if step == next {
-            if let rotation, try rotation.writeFiles(days: days) {
-                try instruct(after: rotation.step, folder)
-                throw .refused(
-                    "the files of the step \"\(rotation.step)\" were incomplete, and were written only now"
-                )
-            }
             try checkReady(for: step, RotationGate(folder: folder, rotation: rotation), flags)
             if step == .finish, let kept = try rotation?.finish() {
                 return Console.printLine(
-                    "The rotation is complete: no member trusts the old CA. You may delete \(kept.shellWord)."
-                )
+                    """
+                    The rotation is complete: no member trusts the old CA. You may delete \(kept.shellWord)/old.key.
+                    Connections with old certificates stay open. After a leak, end them with a rolling restart.
+                    """)
             }
             try rotation?.advance(replacingClientKeys: replacesKeys)
             if rotation == nil { rotation = try CARotation(beginningIn: folder, days: days) }

@@ -14,6 +14,13 @@ struct RotationGate {
 
     /// Why the next step is not safe yet; empty if it is.
     func obstacles(_ endpoints: EndpointFlags) throws(CommandError) -> [String] {
+        let found = try currentObstacles(endpoints)
+        // One trial connection can time out on a busy host.
+        return !found.isEmpty && found.allSatisfy(ConnectionFault.isTimeout)
+            ? try currentObstacles(endpoints) : found
+    }
+
+    private func currentObstacles(_ endpoints: EndpointFlags) throws(CommandError) -> [String] {
         let survey = CheckedPoll.strictSurvey(endpoints, pollNanoseconds: 5_000_000_000).survey
         guard !survey.members.isEmpty else {
             return ["no member could be asked"] + Diagnosis(survey).findings.flatMap(\.evidence)
