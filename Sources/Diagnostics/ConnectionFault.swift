@@ -21,7 +21,7 @@ package enum ConnectionFault {
     private static let phrases: [(ConnectionFault, [String])] = [
         (.localFile, ["of this command cannot be used"]),
         (.clock, ["clock of this machine"]), (.awaitingQuorum, ["waiting for a quorum"]),
-        (.stalled, ["not finished within"]),
+        (.stalled, ["was not finished"]),
         (.starting, ["(busy)", "is in no cluster yet"]),
         (
             .login,
@@ -79,7 +79,7 @@ package enum ConnectionFault {
         case .wrongMember: "another member there"
         case .rejected: "rejected"
         case .login: "login needed"
-        case .stalled: "large packets lost"
+        case .stalled: "wrong MTU or overload"
         case .awaitingQuorum: "no quorum"
         case .clock: "wrong local clock"
         case .localFile, .other: "unreachable"
@@ -151,7 +151,7 @@ package enum ConnectionFault {
             "Check this machine's clock with \"timedatectl\" before you renew any certificate."
         case .awaitingQuorum:
             "Start the other members. If they are running, \"martlet check\" and \"journalctl -u martlet -e\" on each "
-                + "show why they cannot connect, such as expired certificates."
+                + "show why they cannot connect, such as expired certificates. A removed member waits too."
         case .timedOut, .stalled, .other:
             "Check that the host is up, that the process is not stopped, and that firewalls allow the client port."
         case .unknownName: "Check the host name in --endpoints or --advertise-client-urls."

@@ -18,6 +18,7 @@ package struct Finding {
         case peerURL = "peer-url"
         case newConnections = "new-connections"
         case restartBlocked = "restart-blocked"
+        case restartUnchecked = "restart-unchecked"
         case clientURL = "client-url"
         case clone, flapping, learner, lagging, hung, corruption
         case diskFull = "disk-full"
@@ -93,6 +94,9 @@ package struct Diagnosis {
             }
         }
         all += survey.restartFindings
+        if all.allSatisfy({ $0.impact == .risk }), let finding = survey.unfinishedChecks {
+            all.append(finding)
+        }
         for index in all.indices {
             all[index].evidence = all[index].evidence.map(survey.addingMemberNames)
         }

@@ -13,6 +13,8 @@ package struct MemberReport: FieldMessage {
         /// The member has the continuous backup flags, or lacks them although the cluster has an archive.
         case archives, lacksArchiveFlags
         case archiveLags
+        /// The member lacks `--martlet-members`, so as the leader it ignores the desired size.
+        case hasManualMembership
         /// The member refuses a batch that exceeds its memory, and the others cannot commit it alone.
         case refusesBatch
         /// The member makes scheduled backups whether or not it leads.

@@ -44,7 +44,7 @@ extension Survey {
         }
         let missing = voters.filter { $0.report == nil && !isConnected($0) }.map(\.name)
         var evidence = [
-            "\(present.count) of \(Units.count(voters.count, "voter")) responded, and a quorum is \(quorum)."
+            "\(present.count) of \(Units.count(voters.count, "voter")) can be found, and a quorum is \(quorum)."
         ]
         let rejected = voters.filter {
             $0.report == nil && !isConnected($0) && outage(of: $0).fault == .rejected

@@ -39,6 +39,8 @@ package struct Survey {
     private(set) var strayFailures: [String] = []
     /// The report with the newest membership; nil if no member responded.
     package private(set) var newest: MemberReport?
+    /// The members whose restart check did not finish while the survey was made.
+    package var unchecked: [String] = []
     /// The certificates of the command that made the survey.
     package var ownCertificates: [CertificateReport] = []
     /// That command's clock, in seconds since 1970.

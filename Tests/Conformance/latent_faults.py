@@ -87,6 +87,7 @@ LATENT: dict[str, Fault] = {
     "other data directory": lambda host, _: host.set("ETCD_DATA_DIR", host.folder / "empty"),
     "other peer port": lambda host, _: host.set("ETCD_LISTEN_PEER_URLS", f"https://{host.address}:2390"),
     "foreign address": lambda host, peer: host.set("ETCD_LISTEN_METRICS_URLS", f"http://{peer.address}:2381"),
+    "port is used twice": lambda host, _: host.set("ETCD_LISTEN_METRICS_URLS", "http://0.0.0.0:2380"),
     "log in a missing folder": lambda host, _: host.set("ETCD_LOG_OUTPUTS", host.folder / "missing/log"),
     "disk is full": lambda host, _: fill_disk(host, 0),
     "identity is deleted": lambda host, _: (host.store / "identity").unlink(missing_ok=True),

@@ -6,6 +6,7 @@ Belongs here: single cases and their messages. Never here: random combinations (
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import urllib.request
 
@@ -68,12 +69,36 @@ def test_the_metric_shows_a_fault_that_nobody_asked_about(hosts):
     wait_until(lambda: 'martlet_restart_problems{cause="storage"} 1' in metrics(), "a periodic check", 90)
 
 
-def test_a_change_that_cannot_be_tested_is_unknown(hosts):
-    hosts.all[0].set("ETCD_PEER_CERT_ALLOWED_CN", "other")
-    hosts.all[0].set("ETCD_MARTLET_MEMBERS", "")
-    verdict = hosts.can_stop(hosts.all[0], "--wait=40s")
-    assert verdict.returncode == 4
-    assert "peer TLS settings have changed" in verdict.stdout
+def test_edited_settings_are_judged_without_showing_secrets(hosts):
+    host = hosts.all[0]
+    original = (host.etc / "martlet.env").read_text()
+    for line, expected, words in [
+        ("PEER_CERT_ALLOWED_CN=other\nETCD_MARTLET_MEMBERS=", 5, "peer TLS settings have changed"),
+        ("TLS_MIN_VERSION=TLS1.3", 5, "client TLS settings have changed"),
+        (f"ADVERTISE_CLIENT_URLS=https://{host.address}:2399", 5, "nothing would listen"),
+        (f"LISTEN_CLIENT_URLS=https://{host.address}:2379,https://0.0.0.0:2379", 2, "the same port"),
+        (f"LISTEN_METRICS_URLS=unix://{host.etc}", 2, "cannot listen"),
+        ("NAME=n1", 2, "another member has"),
+        ("KEY_FILE=hidden", 2, "--key-file"),
+        ("MARTLET_JOIN_TOKEN_FILE=hidden", 2, "[redacted]"),
+        ("AUTH_TOKEN=jwt,sign-method=HS256,priv-key=hidden", 2, "--auth-token"),
+        ("MAX_TXN_OPS=hidden", 2, "ETCD_MAX_TXN_OPS"),
+    ]:
+        (host.etc / "martlet.env").write_text(f"{original}ETCD_{line}\n")
+        verdict = hosts.can_stop(host, "--timeout=10s", "--wait=0s" if expected == 2 else "--wait=40s")
+        assert (verdict.returncode, words in verdict.stdout) == (expected, True), verdict.stdout
+        assert "hidden" not in verdict.stdout
+
+
+def test_a_member_whose_wal_was_replaced_by_a_copy_is_no_part_of_the_quorum(hosts):
+    log = hosts.all[0].store / "log"
+    copy = shutil.copytree(log, hosts.folder / "copy")
+    shutil.rmtree(log)
+    log.symlink_to(copy)
+    for host in hosts.all[:2]:
+        verdict = hosts.can_stop(host, "--timeout=10s")
+        assert verdict.returncode == 2
+        assert "deleted or replaced" in verdict.stdout
 
 
 def test_the_configuration_file_is_read_again(tmp_path):

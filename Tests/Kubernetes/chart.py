@@ -82,6 +82,7 @@ class Chart(ReleaseGroup):
 
     def lose_a_pod(self) -> None:
         before = self.release.members()
+        self.release.exec("martlet", "status", "--can-stop", "martlet-1", "--wait=1m")
         self.release.delete_pod("martlet-1")
         self.writer.check(3)
         assert self.release.members() == before

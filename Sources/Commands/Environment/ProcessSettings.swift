@@ -59,9 +59,24 @@ struct ProcessSettings: SettingsSource {
             }
             next.configuration = configuration
         } catch {
-            next.problems.append(RestartProblem(.configuration, "\(error)"))
+            next.problems.append(RestartProblem(.configuration, Self.publicText(of: error)))
         }
         return next
+    }
+
+    /// Leaves out the values and file contents that an error quotes, because reports need no login.
+    private static func publicText(of error: ConfigurationError) -> String {
+        let summary =
+            switch error {
+            case .badValue(let setting, _, _): "\(setting) is not valid"
+            case .file(let path, let problem):
+                "the configuration file \(path) cannot be loaded"
+                    + (problem.hasPrefix("line ") ? " at \(problem.prefix { $0 != ":" })" : "")
+            case .missingValue, .refused: "\(error)"
+            case .unknownFlag, .strayArgument, .etcdCommand: "an argument is not a known flag"
+            case .conflict: "its settings conflict or are incomplete"
+            }
+        return "\(summary); \"martlet check\" with the member's settings shows why"
     }
 
     /// etcd.service passes DAEMON_ARGS as the first arguments.

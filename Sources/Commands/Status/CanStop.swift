@@ -29,16 +29,17 @@ struct CanStop {
                 let isOpening = member.clientFailure.map {
                     [.refused, .awaitingQuorum].contains(ConnectionFault($0))
                 }
-                if isLast || verdict.outcome != .no && isOpening != true {
+                if isLast || verdict.outcome != .no && (verdict.doubts.isEmpty || isOpening != true)
+                {
                     return try show(verdict, on: member)
                 }
-                reasons = verdict.obstacles + verdict.doubts
+                reasons = verdict.reasons
             } else if isLast {
                 throw .refused(
                     RowText.line("no member could be asked: \(reasons.joined(separator: "; "))"))
             }
             if reasons != lastReasons {
-                Console.warn(RowText.line("waiting: \(reasons.joined(separator: " "))"))
+                for reason in reasons { Console.warn(RowText.line("waiting: \(reason)")) }
             }
             lastReasons = reasons
         }
@@ -67,11 +68,11 @@ struct CanStop {
             case .no: (2, "do not stop \(member.name) now. \"martlet status\" shows the fixes.")
             case .unknown:
                 (
-                    4,
+                    verdict.doubts.isEmpty ? 4 : 5,
                     "the cluster keeps its quorum without \(member.name), but its next start is not verified."
                 )
             }
-        let reasons = verdict.obstacles + verdict.doubts
+        let reasons = verdict.reasons
         try format.finish([
             ("member", JSON(member.name)), ("id", JSON(member.row.id.idText)),
             ("can_stop", JSON(verdict.outcome.rawValue)), ("reasons", JSON(strings: reasons)),

@@ -79,5 +79,5 @@ struct CheckedPoll {
         }
     }
 
-    private func isNew(_ check: RestartReport) -> Bool { check.number > begun[check.run] ?? .max }
+    func isNew(_ check: RestartReport) -> Bool { check.number > begun[check.run] ?? .max }
 }

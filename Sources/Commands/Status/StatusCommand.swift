@@ -34,7 +34,7 @@ enum StatusCommand {
                 CommandFlag(
                     "can-stop", default: "",
                     "Name or ID of a member. Exits with 0 if the cluster keeps its quorum without it and it can come "
-                        + "back, 2 if not, 3 on an error, and 4 if only the quorum can be verified."
+                        + "back, 2 if not, 3 on an error, and 4 or 5 if an older release or a change hides that."
                 ),
                 CommandFlag(
                     "wait", default: "0s", implied: "5m",
@@ -80,9 +80,16 @@ enum StatusCommand {
         (survey.ownCertificates, survey.ownTime) = (
             endpoints.certificates, WallClock.secondsSince1970
         )
+        // A short timeout leaves no time for new checks, so the last periodic ones have to do.
+        if timeout >= 2000 {
+            survey.unchecked = survey.reporting.filter {
+                $0.report.restart.map(poll.isNew) == false
+            }.map(\.name)
+        }
         var diagnosis = Diagnosis(survey, ignoring: ignored)
         // A bundle is written before the names of prefixes are added, because they are parts of keys.
         if flags.isGiven("bundle") {
+            try flags.refuse(["format"], "cannot be used with --bundle, which always writes JSON")
             let isComplete = try SupportBundle.write(
                 flags.text("bundle"), attempts, diagnosis, endpoints)
             Console.finish(isComplete ? 0 : 1, statusIfLost: 3)

@@ -42,7 +42,7 @@ package struct RestartProblem: FieldMessage {
     /// Encoded by name, so that newer releases can add more.
     package enum Cause: String, CaseIterable {
         case configuration, certificate, storage
-        /// The WAL directory is not writable, which also stops the running member when it needs a new segment.
+        /// The WAL is lost or not writable, so even the running member cannot be relied on.
         case wal
         /// Something has changed whose effect the check cannot predict.
         case unverified
@@ -54,7 +54,11 @@ package struct RestartProblem: FieldMessage {
     private init() {}
 
     package init(_ cause: Cause, _ text: String) {
-        (self.cause, self.text) = (cause.rawValue, String(text.prefix(1000)))
+        // A PEM text in place of a path must not reach the status page, which needs no login.
+        let (shown, rest) = text.splitOnce(at: "-----BEGIN")
+        (self.cause, self.text) = (
+            cause.rawValue, shown.prefix(1000) + (rest == nil ? "" : "[redacted]")
+        )
     }
 
     package static var empty: Self { Self() }

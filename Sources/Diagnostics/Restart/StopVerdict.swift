@@ -13,13 +13,17 @@ package struct StopVerdict {
 
     /// Why the member must not be stopped.
     package private(set) var obstacles: [String] = []
-    /// What could not be checked.
+    /// The members whose release makes no checks.
+    package private(set) var olderReleases: [String] = []
+    /// Changes whose effect could not be checked.
     package private(set) var doubts: [String] = []
     /// Problems of other members that do not change the outcome.
     package private(set) var notes: [String] = []
     private let survey: Survey
 
-    package var outcome: Outcome { !obstacles.isEmpty ? .no : doubts.isEmpty ? .yes : .unknown }
+    package var outcome: Outcome { !obstacles.isEmpty ? .no : reasons.isEmpty ? .yes : .unknown }
+
+    package var reasons: [String] { obstacles + doubts + olderReleases }
 
     /// - Parameters:
     ///   - survey: its restart checks began after the request; those that did not have the number 0.
@@ -86,7 +90,7 @@ package struct StopVerdict {
         let wal = report.restart?.problems.first {
             $0.cause == RestartProblem.Cause.wal.rawValue
         }
-        return wal.map { "may fail at any time: \($0.text)" }
+        return wal.map { "cannot be relied on: \($0.text)" }
     }
 
     private static func areConnected(_ one: Survey.Member, _ other: Survey.Member) -> Bool {
@@ -114,7 +118,11 @@ package struct StopVerdict {
         if survey.leader != nil, member.report?.leader == 0 {
             obstacles.append("\(member.name) follows no leader.")
         }
-        guard let failure = member.clientFailure else { return }
+        // A socket file, or a URL that all members share, is not meant to lead to this member from here.
+        let isAddressable = member.row.clientURLs.contains { url in
+            !url.hasPrefix("unix") && !survey.members.allSatisfy { $0.row.clientURLs.contains(url) }
+        }
+        guard isAddressable, let failure = member.clientFailure else { return }
         doubts.append("Clients may be unable to reconnect to \(member.name): \(failure)")
     }
 
@@ -133,7 +141,7 @@ package struct StopVerdict {
     private mutating func check(of member: Survey.Member) -> RestartReport? {
         guard let check = member.report?.restart else {
             let text = "\(member.name) runs a release without restart checks."
-            if !doubts.contains(text) { doubts.append(text) }
+            if !olderReleases.contains(text) { olderReleases.append(text) }
             return nil
         }
         guard check.number == 0 else { return check }

@@ -9,6 +9,14 @@ extension Survey {
         reporting.compactMap(blockedRestart) + hiddenConnectionFailures
     }
 
+    var unfinishedChecks: Finding? {
+        guard !unchecked.isEmpty else { return nil }
+        return Finding(
+            .restartUnchecked, .risk, "It is not known whether every member could restart.",
+            evidence: unchecked.map { "The restart check of \($0) did not finish in time." },
+            fix: "Run \"martlet status --timeout=10s\".")
+    }
+
     private func blockedRestart(of name: String, _ report: MemberReport) -> Finding? {
         let reported = certificateFindings.flatMap(\.evidence)
         let evidence = (report.restart?.problems ?? []).filter(\.isCertain).map(\.text).filter {
@@ -16,12 +24,16 @@ extension Survey {
             !reported.contains { $0.hasSuffix(text) }
         }
         guard !evidence.isEmpty else { return nil }
+        let lastResort =
+            " If the original file is gone, run \"martlet snapshot save before-repair.db\", and see \"Replace a failed "
+            + "member\" in Troubleshooting.md."
         return Finding(
             .restartBlocked, .degradation,
             "\(name) is running, but would not come back from a restart.",
             evidence: evidence,
             fix: "Keep \(name) running, repair this on its host, and verify the repair with "
-                + "\"martlet status --can-stop \(name.shellWord)\".")
+                + "\"martlet status --can-stop \(name.shellWord)\"."
+                + (evidence.contains { $0.contains("deleted or replaced") } ? lastResort : ""))
     }
 
     /// One finding for each kind of fault, because a firewall or a wrong CA usually affects several links.

@@ -92,6 +92,8 @@ private final class TimedFile: DiskFile {
 
     var path: String { file.path }
 
+    var identity: FileIdentity? { file.identity }
+
     func size() throws(DiskError) -> UInt64 { try file.size() }
 
     func read(

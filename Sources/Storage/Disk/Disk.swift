@@ -38,6 +38,8 @@ public protocol Disk: AnyObject, Sendable {
 public protocol DiskFile: AnyObject, Sendable {
     /// The path with which the file was opened, for error messages.
     var path: String { get }
+    /// Nil if the file is not a real one.
+    var identity: FileIdentity? { get }
     /// The length in bytes.
     func size() throws(DiskError) -> UInt64
     /// Reads at `offset`; returns the bytes read, fewer than asked only at the end of the file.
@@ -64,6 +66,9 @@ public protocol DiskFile: AnyObject, Sendable {
 }
 
 extension DiskFile {
+    /// Nil, for files in memory.
+    public var identity: FileIdentity? { nil }
+
     /// Always reads; the default for disks that cannot detect what is cached.
     public func readUnlessSlow(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64

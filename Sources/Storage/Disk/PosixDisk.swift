@@ -178,6 +178,8 @@ private final class PosixFile: DiskFile {
         close(descriptor)
     }
 
+    var identity: FileIdentity? { FileIdentity(descriptor: descriptor) }
+
     func size() throws(DiskError) -> UInt64 {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else {

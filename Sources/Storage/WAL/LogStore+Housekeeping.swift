@@ -80,9 +80,15 @@ extension LogStore {
         return starts[Int(location.sequence - segments.inUse[0].sequence)] + location.offset
     }
 
-    /// The paths of the segments that hold entries; callable from any thread.
-    package var segmentPaths: [String] {
-        withLock { segments.inUse.map(\.sequence) }.map(path)
+    /// The path of an open segment that was deleted or replaced by another file; callable from any thread.
+    package var displacedSegment: String? {
+        let open = withLock { segments.inUse + segments.spares }
+        let displaced = open.filter { FileIdentity(path: path($0.sequence)) != $0.file.identity }
+        // The log itself renames or deletes a segment that it has released meanwhile.
+        let kept = withLock { segments.inUse + segments.spares }
+        return displaced.first { segment in kept.contains { $0.file === segment.file } }.map {
+            path($0.sequence)
+        }
     }
 
     /// Reclaims released segments and preallocates the next segment.

@@ -209,6 +209,7 @@ final class MemberObserver: Sendable {
         }
         report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
         report.set(.compactsAutomatically, if: configuration.autoCompaction != .off)
+        report.set(.hasManualMembership, if: !configuration.allowsAutomaticJoin)
         report.set(.skipsFsync, if: configuration.unsafeNoFsync)
     }
 

@@ -16,14 +16,14 @@ final class DirectoryCheck: Sendable {
     /// Weak, so that a blocked check does not keep the files of a stopped member open.
     private weak let log: LogStore?
     /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
-    private let openFiles: [(name: String, id: [UInt64]?)]
+    private let openFiles: [(name: String, id: FileIdentity?)]
 
     init(_ directory: DataDirectory, of identity: Identity, log: LogStore) {
         (self.identity, self.log, folder, logFolder) = (
             identity, log, directory.path, directory.logPath
         )
         openFiles = ["db", FileName.sideFile, "db.meta"].map {
-            ($0, Self.fileID("\(directory.path)/\($0)"))
+            ($0, FileIdentity(path: "\(directory.path)/\($0)"))
         }
     }
 
@@ -31,6 +31,7 @@ final class DirectoryCheck: Sendable {
         if let error = Self.accessError(logFolder, R_OK | W_OK | X_OK) {
             return [RestartProblem(.wal, error)]
         }
+        if let path = log?.displacedSegment { return [RestartProblem(.wal, Self.lostText(path))] }
         if let error = permissionError ?? lostFileError ?? spaceError {
             return [RestartProblem(.storage, error)]
         }
@@ -45,7 +46,7 @@ final class DirectoryCheck: Sendable {
     /// Makes the decision of a start, without its changes.
     private func checkStart(_ next: Configuration) throws(CommandError) {
         let layout = try DataLayout(next.dataDirectory)
-        guard Self.fileID(layout.folder) == Self.fileID(folder) else {
+        guard FileIdentity(path: layout.folder) == FileIdentity(path: folder) else {
             throw .refused(
                 "--data-dir is now \(next.dataDirectory), but this member's data is in \(folder)")
         }
@@ -77,26 +78,34 @@ final class DirectoryCheck: Sendable {
                 openFiles.map(\.name) + [
                     FileName.identity, FileName.lock, LogDirectory.ownerName, "log",
                 ]
-            // A segment may be recycled after it was listed.
             for name in names where known.contains(name) || LogStore.isSegment(name) {
-                let path = "\(directory)/\(name)"
-                if let error = Self.accessError(path, R_OK | W_OK), Self.fileID(path) != nil {
-                    return error
-                }
+                if let error = Self.openError("\(directory)/\(name)") { return error }
             }
         }
         return nil
     }
 
     private var lostFileError: String? {
-        var lost = openFiles.filter { Self.fileID("\(folder)/\($0.name)") != $0.id }.map {
+        var lost = openFiles.filter { FileIdentity(path: "\(folder)/\($0.name)") != $0.id }.map {
             "\(folder)/\($0.name)"
         }
-        lost += ["\(folder)/\(FileName.identity)"].filter { Self.fileID($0) == nil }
-        // A segment that is no longer in use afterward was released meanwhile.
-        let segments = (log?.segmentPaths ?? []).filter { Self.fileID($0) == nil }
-        lost += segments.filter((log?.segmentPaths ?? []).contains)
-        return lost.first.map { "\($0) was deleted or replaced while the member was running" }
+        lost += ["\(folder)/\(FileName.identity)"].filter { FileIdentity(path: $0) == nil }
+        return lost.first.map(Self.lostText)
+    }
+
+    private static func lostText(_ path: String) -> String {
+        "\(path) was deleted or replaced while the member was running"
+    }
+
+    /// Unlike access(2), opening also detects an append-only file.
+    private static func openError(_ path: String) -> String? {
+        let descriptor = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC)
+        guard descriptor < 0 else {
+            close(descriptor)
+            return nil
+        }
+        // A segment may have been recycled since it was listed, and a shortage of descriptors ends with the process.
+        return [ENOENT, EISDIR, EMFILE].contains(errno) ? nil : errorText(path)
     }
 
     private var spaceError: String? {
@@ -117,13 +126,11 @@ final class DirectoryCheck: Sendable {
 
     /// Why this process lacks the access `mode` to a path; nil if it has it.
     static func accessError(_ path: String, _ mode: Int32) -> String? {
-        guard access(path, mode) != 0 else { return nil }
-        let reason = String(cString: strerror(errno))
-        return "\(path): \(reason), for user \(geteuid())"
+        access(path, mode) == 0 ? nil : errorText(path)
     }
 
-    private static func fileID(_ path: String) -> [UInt64]? {
-        var status = stat()
-        return stat(path, &status) == 0 ? [UInt64(status.st_dev), UInt64(status.st_ino)] : nil
+    private static func errorText(_ path: String) -> String {
+        let reason = String(cString: strerror(errno))
+        return "\(path): \(reason), for user \(geteuid())"
     }
 }

@@ -8,6 +8,7 @@ internal import Machine
 internal import Member
 internal import Raft
 internal import Settings
+internal import Storage
 internal import Transport
 
 struct RestartCheck: Sendable {
@@ -29,7 +30,8 @@ struct RestartCheck: Sendable {
         let own = view.members.first { $0.id == store.identity.member.rawValue }
         let listed = (own?.peerURLs ?? []).compactMap(EndpointURL.init(valid:))
         let change = SettingsChange(
-            running: running, next: next, listedURLs: view.members.count > 1 ? listed : [])
+            running: running, next: next, listedURLs: view.members.count > 1 ? listed : [],
+            memberNames: view.members.map(\.name))
         var report = RestartReport.empty
         report.problems = (settings?.problems ?? []) + certificateProblems(next) + change.problems
         report.problems += store.problems(next) + credentialProblems(next, settings?.environment)
@@ -61,11 +63,33 @@ struct RestartCheck: Sendable {
     }
 
     private func certificateProblems(_ next: Configuration) -> [RestartProblem] {
-        var texts = [next.credentialFilesError()].compactMap { $0 }
+        let generated = [
+            (next.autoTLS && (next.isSelfSigned || next.certFile.isEmpty), next.certFile),
+            (
+                next.peerTLS.autoTLS
+                    && (!next.peerTLS.verifiesServers || next.peerTLS.certFile.isEmpty),
+                next.peerTLS.certFile
+            ),
+        ]
+        guard !generated.contains(where: { $0.0 && FileIdentity(path: $0.1) == nil }) else {
+            return [
+                RestartProblem(.unverified, "the next start generates a self-signed certificate")
+            ]
+        }
+        var withoutTokens = next
+        withoutTokens.authToken = .simple
+        var texts = [withoutTokens.credentialFilesError()].compactMap { $0 }.map {
+            redacted($0, next)
+        }
         let now = WallClock.secondsSince1970
         var files: Set<String> = []
         for certificate in next.certificateReports() {
-            texts += [certificate.hostMismatchText].compactMap { $0 }
+            // One URL that works is enough for clients, and the trial connections judge the peer certificate.
+            if certificate.use == "server",
+                certificate.mismatchedURLs.count == next.advertiseClientURLs.count
+            {
+                texts += [certificate.hostMismatchText].compactMap { $0 }
+            }
             let isValid =
                 certificate.isValid(at: now)
                 && certificate.isValid(at: now + Self.validitySecondsMin)
@@ -81,6 +105,16 @@ struct RestartCheck: Sendable {
     private func credentialProblems(_ next: Configuration, _ environment: [String: String]?)
         -> [RestartProblem]
     {
+        // The error is left out, because it quotes the setting, which is secret.
+        if case .jwt(let setting) = next.authToken,
+            case .failure = Result(catching: { try setting.keys() })
+        {
+            return [
+                RestartProblem(
+                    .configuration, "--auth-token: its keys cannot be loaded; see \"martlet check\""
+                )
+            ]
+        }
         do throws(ConfigurationError) {
             _ = try next.joinGate()
             if next.backup.bucket != nil, let environment {
@@ -88,7 +122,16 @@ struct RestartCheck: Sendable {
             }
             return []
         } catch {
-            return [RestartProblem(.configuration, "\(error)")]
+            return [RestartProblem(.configuration, redacted("\(error)", next))]
+        }
+    }
+
+    /// Hides newly configured names of secret files that do not exist, since each may be the secret itself.
+    private func redacted(_ text: String, _ next: Configuration) -> String {
+        let added = Set(next.tlsFiles + [next.joinTokenFile]).subtracting(
+            running.tlsFiles + [running.joinTokenFile, ""])
+        return added.filter { FileIdentity(path: $0) == nil }.reduce(text) {
+            $0.replacing($1, with: Flag.redacted)
         }
     }
 
@@ -125,8 +168,7 @@ struct RestartCheck: Sendable {
                 roundTripMicroseconds: view.link(to: peer.id)?.roundTripMicroseconds ?? 0)
         }
         let hasSameTLS =
-            next.peerTLS == running.peerTLS && next.tlsMaxVersion == running.tlsMaxVersion
-            && next.cipherSuites == running.cipherSuites
+            next.peerTLS == running.peerTLS && next.hasSameProtocols(as: running)
         let uncached = PeerResolver(authority: { ServiceEndpoints.current?.addresses(of: $0) })
         return Parallel.map(trials, until: MonotonicClock.nanoseconds + 60_000_000_000) {
             [tls] trial in

@@ -1,4 +1,4 @@
-// SettingsChange.swift: whether a member could open its ports and logs with its next settings, and still be reached.
+// SettingsChange.swift: whether a member could start with its next settings, and still be reached.
 // Belongs here: comparing the next settings with the running ones. Never here: the store (DirectoryCheck.swift).
 // Peers can test only the running listener, so a change to what it accepts is judged here, or reported as unverified.
 
@@ -14,11 +14,15 @@ struct SettingsChange {
     let next: Configuration
     /// The URLs at which peers reach this member; empty if it has no peers.
     let listedURLs: [EndpointURL]
+    let memberNames: [String]
 
     var problems: [RestartProblem] {
-        var texts = bindErrors + logErrors
+        var texts = ListenerCheck(running: running, next: next).errors + logErrors
         if next.forceNewCluster {
             texts.append("--force-new-cluster is set, and can split the cluster: remove it")
+        }
+        if next.name != running.name, memberNames.contains(next.name) {
+            texts.append("--name is now \(next.name), which another member has")
         }
         let listeners = [
             listenerProblem("--listen-peer-urls", \.listenPeerURLs, reachedAt: listedURLs),
@@ -26,38 +30,27 @@ struct SettingsChange {
                 "--listen-client-urls", \.listenClientURLs, reachedAt: next.advertiseClientURLs),
         ]
         return texts.map { RestartProblem(.configuration, $0) }
-            + (listeners + [peerTLSProblem, clientTLSProblem]).compactMap { $0 }
-    }
-
-    private var bindErrors: [String] {
-        func urls(_ settings: Configuration) -> [EndpointURL] {
-            settings.clientListeners.map(\.url) + settings.listenPeerURLs
-                + settings.listenMetricsURLs
-        }
-        return urls(next).compactMap { url in
-            // This process holds its current ports, so for those only the address is tested.
-            let port = urls(running).contains { $0.port == url.port } ? 0 : url.port
-            let error =
-                url.scheme.isUnix
-                ? DirectoryCheck.accessError(DataDirectory.parent(of: url.host), W_OK | X_OK)
-                : ListeningHost.bindError(url.host, port: port)
-            return error.map { "cannot listen on \(url): \($0)" }
-        }
+            + (listeners + [clientURLProblem, peerTLSProblem, clientTLSProblem]).compactMap { $0 }
     }
 
     private var logErrors: [String] {
         (next.logOutputs + [next.auditLogOutput].compactMap { $0 }).compactMap { output in
             guard case .file(let path) = output else { return nil }
-            // Without O_CREAT nothing is changed, and a pipe would block.
+            // Omitting O_CREAT leaves the disk unchanged, and O_NONBLOCK keeps a pipe from blocking.
             let descriptor = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC)
             guard descriptor < 0 else {
                 close(descriptor)
                 return nil
             }
+            let code = errno
+            var folder = DataDirectory.parent(of: path)
+            // Only the audit log's folder is created.
+            while output == next.auditLogOutput, access(folder, F_OK) != 0, folder.count > 1 {
+                folder = DataDirectory.parent(of: folder)
+            }
             let error =
-                errno == ENOENT
-                ? DirectoryCheck.accessError(DataDirectory.parent(of: path), W_OK | X_OK)
-                : String(cString: strerror(errno))
+                code == ENOENT
+                ? DirectoryCheck.accessError(folder, W_OK | X_OK) : String(cString: strerror(code))
             return error.map { "cannot write the log \(path): \($0)" }
         }
     }
@@ -67,11 +60,7 @@ struct SettingsChange {
         reachedAt targets: [EndpointURL]
     ) -> RestartProblem? {
         func isServed(_ url: EndpointURL, by settings: Configuration) -> Bool {
-            settings[keyPath: urls].contains { listener in
-                listener.scheme == url.scheme && listener.port == url.port
-                    && (["0.0.0.0", "::", url.host].contains(listener.host)
-                        || SystemResolver().hostLookup()(url.host) == listener.host)
-            }
+            Self.serve(settings[keyPath: urls], url)
         }
         guard !running[keyPath: urls].allSatisfy({ isServed($0, by: next) }),
             let lost = targets.first(where: { !isServed($0, by: next) })
@@ -80,6 +69,27 @@ struct SettingsChange {
         return RestartProblem(
             isServed(lost, by: running) ? .configuration : .unverified,
             "\(flag) has changed, and does not include \(lost)")
+    }
+
+    private var clientURLProblem: RestartProblem? {
+        // A removed URL counts too, since clients may still use it.
+        let changed = Set(next.advertiseClientURLs).symmetricDifference(running.advertiseClientURLs)
+        let unserved = changed.filter { !Self.serve(next.listenClientURLs, $0) }.map(\.description)
+            .min()
+        return unserved.map {
+            RestartProblem(
+                .unverified,
+                "--advertise-client-urls has changed, and nothing would listen on \($0)")
+        }
+    }
+
+    private static func serve(_ listeners: [EndpointURL], _ url: EndpointURL) -> Bool {
+        listeners.contains { listener in
+            listener.scheme == url.scheme && listener.port == url.port
+                && (listener.isWildcard || listener.host == url.host
+                    || !url.scheme.isUnix
+                        && SystemResolver().hostLookup()(url.host) == listener.host)
+        }
     }
 
     private var peerTLSProblem: RestartProblem? {
@@ -113,7 +123,7 @@ struct SettingsChange {
             trusted.map(\.keyDigest).allSatisfy(nextTrusted.contains),
             next.requiresClientCertificate == running.requiresClientCertificate,
             next.clientAllowedHostnames == running.clientAllowedHostnames,
-            next.clientCRLFile == running.clientCRLFile
+            next.clientCRLFile == running.clientCRLFile, next.hasSameProtocols(as: running)
         else {
             return RestartProblem(
                 .unverified, "the client TLS settings have changed, and may lock out clients")
@@ -131,5 +141,12 @@ struct SettingsChange {
         let text =
             certificate.isForServers ? mismatch : "\(file) lacks the extended key usage serverAuth"
         return text.map { RestartProblem(.certificate, $0) }
+    }
+}
+
+extension Configuration {
+    func hasSameProtocols(as other: Configuration) -> Bool {
+        tlsMinVersion == other.tlsMinVersion && tlsMaxVersion == other.tlsMaxVersion
+            && cipherSuites == other.cipherSuites
     }
 }
