@@ -13,7 +13,7 @@ import pytest
 from auth import ROOT_PASSWORD, guarded
 from hosts import running_hosts
 from migration import martlet
-from server import binary
+from server import binary, free_port
 from status import finding
 
 pytestmark = pytest.mark.martlet
@@ -48,7 +48,9 @@ def test_the_administrators_environment_scales_and_a_bundle_names_what_it_lacks(
         partial = martlet("status", "--bundle", tmp_path / "bundle", "--timeout=20s", *hosts.flags, status=1)
         assert "lacks the details of n0" in partial.stderr
         assert "2 of 3 members" in partial.stdout
-        output = subprocess.check_output(["sh", "-c", f". {hosts.out}/admin/env; {binary()} scale 2"], text=True)
+        # The variables of another cluster's member must not redirect the command.
+        script = f". {hosts.out}/admin/env; ETCD_MARTLET_MEMBERS=127.0.0.1:{free_port()} {binary()} scale 2"
+        output = subprocess.check_output(["sh", "-c", script], text=True)
         assert output == "3 members, desired size 2; to leave: n0 (down)\n"
         with hosts.client(hosts.all[1]) as client:
             client.get(b"catch up")

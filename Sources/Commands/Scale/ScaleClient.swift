@@ -34,20 +34,22 @@ extension PeerCommandClient: ScaleClient {
 }
 
 /// Uses the client URLs, with etcdctl's flags and variables.
-struct AdministratorScaleClient: ScaleClient {
+final class AdministratorScaleClient: ScaleClient {
     private let endpoints: EndpointFlags
     private let deadline: UInt64
+    /// The endpoint that responded last comes first.
+    private var urls: [EndpointURL]
 
     /// A member that does not respond within this time counts as down.
     private static let pollNanoseconds: UInt64 = 5_000_000_000
     /// Errors that no retry resolves.
     private static let finalErrors = [
         "permission denied", "user name", "authentication failed", "--martlet-members",
-        "unknown service", "unknown method",
     ]
 
     init(_ flags: CommandFlags) throws(CommandError) {
         endpoints = try EndpointFlags(flags)
+        urls = endpoints.urls
         deadline =
             MonotonicClock.nanoseconds + UInt64(max(0, try flags.duration("wait").milliseconds))
             * 1_000_000
@@ -67,6 +69,10 @@ struct AdministratorScaleClient: ScaleClient {
             }
             // Only the leader's report shows that a member is down, rather than cut off from the one that was asked.
             if survey.tolerance >= 0, let leader = survey.leader?.report {
+                guard !leader.has(.hasManualMembership) else {
+                    throw .refused(
+                        "the leader lacks --martlet-members, and would ignore a desired size")
+                }
                 let connected = leader.links.filter { $0.isConnected && !$0.isUnresponsive }.map(
                     \.member)
                 return survey.members.filter {
@@ -94,6 +100,11 @@ struct AdministratorScaleClient: ScaleClient {
             do throws(CommandError) {
                 return try call(.scale, request)
             } catch {
+                guard !"\(error)".contains("unknown service") else {
+                    throw .refused(
+                        "a member runs an older release: upgrade it, or run this on a member's host"
+                    )
+                }
                 if Self.finalErrors.contains(where: { "\(error)".contains($0) }) { throw error }
                 try pause(because: "\(error)")
             }
@@ -110,9 +121,12 @@ struct AdministratorScaleClient: ScaleClient {
         throws(CommandError) -> Response
     {
         var reasons: [String] = []
-        for url in endpoints.urls {
+        for url in urls {
             do throws(CommandError) {
-                return try MemberConnection(endpoints.only(url)).call(method, request)
+                let response: Response = try MemberConnection(endpoints.only(url)).call(
+                    method, request)
+                urls = [url] + urls.filter { $0 != url }
+                return response
             } catch {
                 if !reasons.contains("\(error)") { reasons.append("\(error)") }
             }

@@ -58,7 +58,7 @@ enum ScaleCommand {
     private static func client(for flags: CommandFlags) throws(CommandError) -> any ScaleClient {
         let hasVariable = ProcessArguments.environment["ETCDCTL_ENDPOINTS"]?.isEmpty == false
         let isMember =
-            !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
+            !flags.sharedArguments.isEmpty
             || isLocalMemberUsable
         if EndpointFlags.all.contains(where: { flags.isGiven($0.name) }) || hasVariable && !isMember
         {
@@ -69,10 +69,11 @@ enum ScaleCommand {
 
     /// Whether this machine has a member that ETCDCTL_ENDPOINTS names, and whose secrets this user can read.
     private static var isLocalMemberUsable: Bool {
-        guard let member = LocalMember.find(),
+        guard let member = LocalMember.inEnvironment ?? LocalMember.find(),
             case .success(let own) = Result(catching: { try member.load().configuration })
         else { return false }
-        return PeerCommandClient.endpointsInclude(own, comparesPorts: true)
+        return !own.martletMembers.isEmpty
+            && PeerCommandClient.endpointsInclude(own, comparesPorts: true)
             && [own.peerTLS.outgoingKeyFile, own.joinTokenFile].allSatisfy {
                 $0.isEmpty || access(member.path($0), R_OK) == 0
             }
