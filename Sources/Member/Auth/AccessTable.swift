@@ -57,9 +57,9 @@ extension Method {
         case .alarm: AccessRule(requirement: .alarm, stage: .onExecution)
         case .status: AccessRule(requirement: .user, stage: .onArrivalAndReading)
         case .report: AccessRule(requirement: .user, stage: .onArrival)
-        case .hash, .hashKV, .snapshot, .query:
+        case .hash, .hashKV, .snapshot, .query, .scale:
             AccessRule(requirement: .root, stage: .onArrivalAndReading)
-        case .defragment, .moveLeader, .downgrade, .scale, .bundle:
+        case .defragment, .moveLeader, .downgrade, .bundle:
             AccessRule(requirement: .root, stage: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:

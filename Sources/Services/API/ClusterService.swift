@@ -74,16 +74,22 @@ final class ClusterService {
     private func scale(
         _ call: any ServiceCall, _ request: DeclareMembersRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        // A leader on an older release would close the forwarding connection, failing all requests in flight.
-        guard context.limits.hasAutomaticMembership, !context.status.hasMemberWithoutV2 else {
-            throw CallFailure(
-                RPCStatus(
-                    .failedPrecondition, "a desired size needs --martlet-members on all members"))
+        // The leader trusts this request as it trusts a member's own, so permissions must be current here.
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
+            let view = try context.reading { (_, view) throws(StorageError) in view }
+            try auth.check(.scale, call, reading: view)
+            // A leader on an older release would close the forwarding connection, failing all requests in flight.
+            guard context.limits.hasAutomaticMembership, !context.status.hasMemberWithoutV2 else {
+                throw CallFailure(
+                    RPCStatus(
+                        .failedPrecondition, "a desired size needs --martlet-members on all members"
+                    ))
+            }
+            guard request.count <= ClusterLimits.membersMax else { throw CallFailure(.notCapable) }
+            // The other fields are reserved for the members themselves.
+            try replicaClient.submit(
+                call, .declareMembers(.with { $0.count = request.count }), message.count)
         }
-        guard request.count <= ClusterLimits.membersMax else { throw CallFailure(.notCapable) }
-        // The other fields are reserved for the members themselves.
-        try replicaClient.submit(
-            call, .declareMembers(.with { $0.count = request.count }), message.count)
     }
 
     /// Validates peer URLs, then sorts and deduplicates them, so that lists of the same URLs compare equal.

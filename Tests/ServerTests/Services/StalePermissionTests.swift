@@ -62,7 +62,7 @@ import Testing
         let methods = Method.allCases.filter {
             $0.access.stage == .onArrival && $0.access.requirement != .nothing
         }
-        #expect(methods == [.defragment, .moveLeader, .downgrade, .report])
+        #expect(methods == [.defragment, .moveLeader, .downgrade, .report, .bundle])
     }
 
     @Test(
@@ -75,7 +75,8 @@ import Testing
         enableAuthAndWriteSecret(rig)
         #expect(!call.messages.contains { $0.contains(Self.secret) })
         switch method {
-        case .status, .hash, .hashKV, .defragment, .downgrade, .report, .healthCheck, .healthList:
+        case .status, .hash, .hashKV, .defragment, .downgrade, .report, .bundle, .healthCheck,
+            .healthList:
             #expect(!waited, "it responds from the state that it was checked on")
         case .authStatus, .authenticate, .healthWatch:
             #expect(method.access.requirement == .nothing)
