@@ -101,7 +101,7 @@ class Hosts:
         return True
 
     def can_stop(self, host: Host, *flags: str) -> subprocess.CompletedProcess[str]:
-        return martlet("status", "--can-stop", host.name, *flags, *self.flags, status=None)
+        return martlet("status", "--can-stop", host.name, "--timeout=10s", *flags, *self.flags, status=None)
 
     def copy_certificates(self, host: Host) -> None:
         for name in "ca.pem", "member.key", "member.pem":

@@ -53,7 +53,7 @@ def healthy(*flags: str) -> dict:
 
     def is_healthy() -> bool:
         nonlocal last
-        last = status(*flags)
+        last = status("--timeout=20s", *flags)
         return last["findings"] == [] and last["state"] == "healthy"
 
     try:

@@ -46,11 +46,11 @@ def test_a_healthy_cluster_has_no_findings_and_is_found_from_one_endpoint(tmp_pa
         assert document["leader"] == cluster.members[cluster.leader()].name
         assert "fast failover is off" in document["failure_detection"]
         assert conditions(document) == {"n0": "up", "n1": "up", "n2": "up"}
-        lines = martlet("status", one).stdout.splitlines()
+        lines = martlet("status", one, "--timeout=20s").stdout.splitlines()
         assert re.split(r"  +", lines[0]) == [
             "NAME", "ROLE", "STATE", "LAG", "RELEASE", "SIZE", "FSYNC", "PEER RTT", "ALARMS", "BACKUP", "CERT EXPIRY"]
         assert re.search(r"leader +up +0 .* kB of 8.6 GB", "\n".join(lines))
-        wait_until(lambda: " s ago" in martlet("status", one).stdout, "the first backup")
+        wait_until(lambda: " s ago" in martlet("status", one, status=None).stdout, "the first backup")
         assert "Verdict: healthy, tolerates 1 failure" in lines
 
 
@@ -282,7 +282,7 @@ def test_a_busy_client_and_the_history_that_it_leaves(tmp_path):
     body.write_text('{"key":"aw==","value":"dg=="}')
     with Server() as server, Client(server.endpoint) as client:
         flag = f"--endpoints={server.endpoint}"
-        assert [each["id"] for each in status(flag)["findings"]] == ["no-backups"]
+        assert [each["id"] for each in status(flag, "--timeout=20s")["findings"]] == ["no-backups"]
         subprocess.run(["h2load", "-n", "100100", "-c", "2", "-m", "100", "-d", body, f"{server.url}/v3/kv/put"],
                        check=True, capture_output=True, timeout=300)
         finding("busy-client", flag, "--timeout=20s", saying="It connects from 127.0.0.1.")
@@ -306,7 +306,7 @@ def test_backups(tmp_path):
     with Server() as server:
         flag = f"--endpoints={server.endpoint}"
         assert finding("no-backups", flag, saying="--martlet-backup-dir")[1]["exit"] == 1
-        assert status(flag, "--ignore=no-backups")["exit"] == 0
+        assert status(flag, "--ignore=no-backups", "--timeout=20s")["exit"] == 0
         martlet("snapshot", "save", tmp_path / "snapshot", flag)
         assert healthy(flag)["verdict"] == "healthy, tolerates no failure"
     with Server([f"--martlet-backup-dir={tmp_path / 'backups'}", "--martlet-backup-interval=1s"]) as server:

@@ -3,6 +3,7 @@
 // Each report says how many checks had begun, and requests another. Comparing these numbers needs no common clock.
 
 internal import Diagnostics
+internal import Etcd
 internal import Glibc
 internal import Machine
 
@@ -49,13 +50,12 @@ struct CheckedPoll {
 
     mutating func awaitChecks(until deadline: UInt64, pollNanoseconds: UInt64) {
         while MonotonicClock.nanoseconds < deadline,
-            !begun.keys.allSatisfy({ checks[$0].map(isNew) == true })
+            !pendingURLs.isEmpty
         {
             usleep(20_000)
-            let responsive = first.filter { !$0.reports.isEmpty }.map(\.url)
             record(
                 poll.run(
-                    only: responsive,
+                    only: pendingURLs,
                     until: min(deadline, MonotonicClock.nanoseconds + pollNanoseconds)))
         }
     }
@@ -70,6 +70,16 @@ struct CheckedPoll {
             }
             return attempt
         }
+    }
+
+    /// As few URLs as reach all members whose check is outstanding; one usually relays the reports of all.
+    private var pendingURLs: [EndpointURL] {
+        var pending = Set(begun.keys.filter { checks[$0].map(isNew) != true })
+        return first.filter { attempt in
+            let runs = attempt.reports.compactMap(\.restart?.run)
+            defer { pending.subtract(runs) }
+            return !pending.isDisjoint(with: runs)
+        }.map(\.url)
     }
 
     private mutating func record(_ attempts: [Survey.Attempt]) {

@@ -74,7 +74,7 @@ enum StatusCommand {
         var poll = CheckedPoll(endpoints, until: began + 70 * share)
         let needsNames = Diagnosis(Survey(attempts: poll.first), ignoring: ignored).findings
             .contains { queries[$0.kind] != nil }
-        poll.awaitChecks(until: began + (needsNames ? 60 : 88) * share, pollNanoseconds: 70 * share)
+        poll.awaitChecks(until: began + (needsNames ? 60 : 85) * share, pollNanoseconds: 70 * share)
         let attempts = poll.updating(poll.first)
         var survey = Survey(attempts: attempts)
         (survey.ownCertificates, survey.ownTime) = (

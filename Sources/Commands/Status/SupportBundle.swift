@@ -50,7 +50,9 @@ enum SupportBundle {
                     ("metrics", JSON(bundle.metrics)),
                 ]
             case .failure(let error):
-                missing.append("\(member.name): \(error)")
+                let isOlder = member.report.map { $0.restart == nil } ?? false
+                missing.append(
+                    "\(member.name): \(isOlder ? "it runs an older release" : "\(error)")")
                 fields.append(("error", JSON("\(error)")))
             }
             return JSON(fields)
