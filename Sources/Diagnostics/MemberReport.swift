@@ -13,6 +13,8 @@ package struct MemberReport: FieldMessage {
         /// The member has the continuous backup flags, or lacks them although the cluster has an archive.
         case archives, lacksArchiveFlags
         case archiveLags
+        /// The member had committed entries that its leader lacked when it was asked afterward.
+        case aheadOfLeader
         /// The member lacks `--martlet-members`, so as the leader it ignores the desired size.
         case hasManualMembership
         /// The member refuses a batch that exceeds its memory, and the others cannot commit it alone.
@@ -98,6 +100,16 @@ package struct MemberReport: FieldMessage {
 
     package mutating func set(_ condition: Condition, if isTrue: Bool = true) {
         if isTrue { conditions.append(condition.rawValue) }
+    }
+
+    /// Sets `aheadOfLeader`, given reports that were made after this one.
+    package mutating func compare(withLater reports: some Sequence<MemberReport>) {
+        guard
+            let later = reports.first(where: {
+                $0.id == leader && $0.leader == leader && $0.term == term
+            })
+        else { return }
+        set(.aheadOfLeader, if: committed > max(later.lastIndex, later.committed))
     }
 
     func link(to member: UInt64) -> LinkReport? { links.first { $0.member == member } }

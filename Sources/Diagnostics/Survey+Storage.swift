@@ -15,7 +15,7 @@ extension Survey {
 
     var storageFindings: [Finding] {
         reporting.flatMap { disk(of: $0.name, $0.report) }
-            + [corruption, quota, noCompaction, backups].compactMap { $0 }
+            + [corruption, divergence, quota, noCompaction, backups].compactMap { $0 }
     }
 
     private func disk(of name: String, _ report: MemberReport) -> [Finding] {
@@ -65,6 +65,22 @@ extension Survey {
             fix:
                 "Check the disk, and see \"Corruption\" in Troubleshooting.md. "
                 + "\"etcdctl alarm disarm\" clears the alarm."
+        )
+    }
+
+    /// A follower that has committed entries which its leader lacks.
+    var divergence: Finding? {
+        guard let leader = leader?.report else { return nil }
+        let ahead = reporting.filter { $0.report.has(.aheadOfLeader) }
+        guard !ahead.isEmpty else { return nil }
+        return Finding(
+            .corruption, .critical,
+            "The leader lacks committed writes: a member was started on older files.",
+            evidence: ahead.map {
+                "\($0.name) has committed index \($0.report.committed), but the leader has only \(leader.lastIndex)."
+            },
+            fix:
+                "Stop all members and copy their data directories: see \"Disk images\" in Troubleshooting.md."
         )
     }
 

@@ -30,6 +30,7 @@ package struct StopVerdict {
     ///   - committed: the commit index at the request, which the other voters must have applied.
     package init(stopping member: Survey.Member, in survey: Survey, committed: UInt64) {
         self.survey = survey
+        obstacles = survey.divergence?.evidence ?? []
         let others = survey.members.filter { $0.row.id != member.row.id }
         checkQuorum(of: others.filter { !$0.row.isLearner }, committed: committed)
         guard member.report != nil || survey.isConnected(member) else {

@@ -70,6 +70,8 @@ struct ReportExchange {
             let isAwaited = finished.awaited.contains(MemberID(link.member))
             finished.reports[0].links[index].isUnresponsive = isAwaited
         }
+        let responses = finished.reports.dropFirst()
+        if !responses.isEmpty { finished.reports[0].compare(withLater: responses) }
         // A check may have finished while this round waited for an unresponsive peer.
         if let begun = finished.reports.first?.restart?.begun,
             var check = observer?.restartChecker.latest

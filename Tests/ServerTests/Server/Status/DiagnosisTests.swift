@@ -60,6 +60,18 @@ import Testing
         #expect((diagnosis.verdict, diagnosis.exitStatus) == ("unavailable, no quorum", 2))
     }
 
+    @Test func aLeaderWithoutCommittedEntriesIsCritical() {
+        var diverged = reports {
+            $0.lastIndex = $0.id == 3 ? 29 : 10
+            ($0.committed, $0.applied) = ($0.lastIndex, $0.lastIndex)
+        }
+        let leader = diverged[0]
+        for index in 1...2 { diverged[index].compare(withLater: [leader]) }
+        #expect(!diverged[1].has(.aheadOfLeader))
+        let diagnosis = Diagnosis(Survey(reports: diverged), ignoring: [.noBackups])
+        #expect((diagnosis.findings.map(\.kind), diagnosis.exitStatus) == ([.corruption], 2))
+    }
+
     @Test func entriesInFlightAreNoLag() {
         let busy = reports {
             ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
