@@ -56,6 +56,13 @@ enum CheckCommand {
         let now = WallClock.secondsSince1970
         for certificate in loaded.configuration.certificateReports() {
             errors += [certificate.hostMismatchText].compactMap { $0 }
+            if ["server", "peer"].contains(certificate.use),
+                readableCertificates(in: certificate.file).first?.isForServers == false
+            {
+                errors.append(
+                    "the \(certificate.use) certificate \(certificate.file) lacks the usage serverAuth"
+                )
+            }
             guard let text = certificate.expiryText(now: now) else { continue }
             if certificate.isValid(at: now) { warnings.append(text) } else { errors.append(text) }
         }

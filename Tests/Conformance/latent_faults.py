@@ -83,6 +83,7 @@ LATENT: dict[str, Fault] = {
     "database is read-only": lambda host, _: (host.store / "db").chmod(0o400),
     "store is read-only": lambda host, _: host.store.chmod(0o500),
     "WAL is read-only": lambda host, _: (host.store / "log").chmod(0o500),
+    "staging folder is locked": lambda host, _: (host.store / "incoming").mkdir(0),
     "invalid setting": lambda host, _: host.set("ETCD_QUOTA_BACKEND_BYTES", "lots"),
     "other data directory": lambda host, _: host.set("ETCD_DATA_DIR", host.folder / "empty"),
     "other peer port": lambda host, _: host.set("ETCD_LISTEN_PEER_URLS", f"https://{host.address}:2390"),

@@ -50,6 +50,7 @@ def test_the_gate_waits_for_the_member_that_was_stopped(hosts):
     ("name is gone", "new-connections", "DNS record of n1.test"),
     ("certificate of another CA", "new-connections", "needs both CAs"),
     ("other data directory", "restart-blocked", "--data-dir is now"),
+    ("key is unreadable", "restart-blocked", "run: chown 0 /"),
     ("WAL is deleted", "restart-blocked", ".wal was deleted"),
 ])
 def test_a_latent_fault_is_not_healthy(hosts, fault, kind, words):
@@ -72,20 +73,28 @@ def test_the_metric_shows_a_fault_that_nobody_asked_about(hosts):
 def test_edited_settings_are_judged_without_showing_secrets(hosts):
     host = hosts.all[0]
     original = (host.etc / "martlet.env").read_text()
+    (host.etc / "dangling").symlink_to("unmounted")
     for line, expected, words in [
         ("PEER_CERT_ALLOWED_CN=other\nETCD_MARTLET_MEMBERS=", 5, "peer TLS settings have changed"),
         ("TLS_MIN_VERSION=TLS1.3", 5, "client TLS settings have changed"),
         (f"ADVERTISE_CLIENT_URLS=https://{host.address}:2399", 5, "nothing would listen"),
         (f"LISTEN_CLIENT_URLS=https://{host.address}:2379,https://0.0.0.0:2379", 2, "the same port"),
         (f"LISTEN_METRICS_URLS=unix://{host.etc}", 2, "cannot listen"),
+        (f"WAL_DIR={host.etc}/ca.pem/disk/wal", 2, "--wal-dir"),
+        ("HEARTBEAT_INTERVAL=5000", 2, "--heartbeat-interval"),
+        ("QUOTA_BACKEND_BYTES=8", 2, "below the size"),
+        ("LOG_LEVEL=info\r", 2, "CR line ends"),
+        ("DISCOVERY_PASSWORDhidden", 5, "would misread"),
+        (f"MARTLET_AUDIT_LOG={host.etc}/new/", 2, "names a folder"),
+        (f"MARTLET_AUDIT_LOG={host.etc}/dangling/logs/audit", 2, "cannot write the log"),
         ("NAME=n1", 2, "another member has"),
         ("KEY_FILE=hidden", 2, "--key-file"),
-        ("MARTLET_JOIN_TOKEN_FILE=hidden", 2, "[redacted]"),
+        ("MARTLET_JOIN_TOKEN_FILE=hidden", 2, "--martlet-join-token-file"),
         ("AUTH_TOKEN=jwt,sign-method=HS256,priv-key=hidden", 2, "--auth-token"),
         ("MAX_TXN_OPS=hidden", 2, "ETCD_MAX_TXN_OPS"),
     ]:
         (host.etc / "martlet.env").write_text(f"{original}ETCD_{line}\n")
-        verdict = hosts.can_stop(host, "--timeout=10s", "--wait=0s" if expected == 2 else "--wait=40s")
+        verdict = hosts.can_stop(host, "--wait=0s" if expected == 2 else "--wait=40s")
         assert (verdict.returncode, words in verdict.stdout) == (expected, True), verdict.stdout
         assert "hidden" not in verdict.stdout
 
@@ -96,9 +105,22 @@ def test_a_member_whose_wal_was_replaced_by_a_copy_is_no_part_of_the_quorum(host
     shutil.rmtree(log)
     log.symlink_to(copy)
     for host in hosts.all[:2]:
-        verdict = hosts.can_stop(host, "--timeout=10s")
+        verdict = hosts.can_stop(host)
         assert verdict.returncode == 2
         assert "deleted or replaced" in verdict.stdout
+
+
+def test_a_copy_of_the_running_wal_is_no_new_wal_directory(hosts):
+    host, first, second = hosts.all[0], hosts.folder / "first", hosts.folder / "second"
+    host.stop()
+    first.mkdir()
+    shutil.move(host.store / "log", first / "martlet-log")
+    host.set("ETCD_WAL_DIR", first)
+    host.start()
+    assert hosts.can_stop(host, "--wait=40s").returncode == 0
+    shutil.copytree(first, second)
+    host.set("ETCD_WAL_DIR", second)
+    assert "a copy that lacks the latest writes" in hosts.can_stop(host).stdout
 
 
 def test_the_configuration_file_is_read_again(tmp_path):

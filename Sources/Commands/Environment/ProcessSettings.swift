@@ -74,7 +74,12 @@ struct ProcessSettings: SettingsSource {
                     + (problem.hasPrefix("line ") ? " at \(problem.prefix { $0 != ":" })" : "")
             case .missingValue, .refused: "\(error)"
             case .unknownFlag, .strayArgument, .etcdCommand: "an argument is not a known flag"
-            case .conflict: "its settings conflict or are incomplete"
+            case .conflict(let text):
+                (["its settings conflict or are incomplete"]
+                    + text.split { !$0.isLetter && !$0.isNumber && $0 != "-" }.map(String.init)
+                    .filter {
+                        $0.hasPrefix("--") && FlagTable.flag(named: String($0.dropFirst(2))) != nil
+                    }).joined(separator: ", ")
             }
         return "\(summary); \"martlet check\" with the member's settings shows why"
     }

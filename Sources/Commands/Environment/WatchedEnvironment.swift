@@ -15,6 +15,7 @@ struct WatchedEnvironment: Sendable {
         /// Empty if the file is missing, and nil if this process cannot read it.
         private(set) var variables: [String: String]?
         private(set) var errors: [String] = []
+        private(set) var hasCarriageReturns = false
 
         init(_ path: String) {
             (self.path, stamp) = (path, FileStamp(path: path))
@@ -23,6 +24,10 @@ struct WatchedEnvironment: Sendable {
                 case .success(let contents) = Result(catching: { try EnvironmentFile.read(path) })
             else { return }
             (variables, errors) = (EnvironmentFile.variables(in: contents.text), contents.errors)
+            if case .success(let bytes) = Result(catching: { try ConfigurationFile.readBytes(path) }
+            ) {
+                hasCarriageReturns = bytes.contains(UInt8(ascii: "\r"))
+            }
         }
     }
 
@@ -53,8 +58,8 @@ struct WatchedEnvironment: Sendable {
             before.merge(old) { $1 }
             after.merge(file.variables == nil ? old : current.variables ?? old) { $1 }
             guard file.variables == nil || current.variables == nil else {
-                next.problems += current.errors.filter { !file.errors.contains($0) }.map {
-                    RestartProblem(.unverified, $0)
+                if let problem = syntaxProblem(of: current, since: file) {
+                    next.problems.append(problem)
                 }
                 continue
             }
@@ -77,6 +82,20 @@ struct WatchedEnvironment: Sendable {
             }
         }
         return next
+    }
+
+    /// The errors are not quoted, because a malformed line may run a name and a secret together.
+    private func syntaxProblem(of current: File, since file: File) -> RestartProblem? {
+        // systemd sets INVOCATION_ID. It strips carriage returns, whereas a shell keeps them in the values.
+        let isService =
+            started["INVOCATION_ID"] != nil && started["MARTLET_ENVIRONMENT_FILES"] != nil
+        guard current.errors.allSatisfy(file.errors.contains) else {
+            return RestartProblem(
+                isService ? .configuration : .unverified,
+                "\(file.path) has a line that systemd would misread: see \"martlet check\"")
+        }
+        guard current.hasCarriageReturns, !file.hasCarriageReturns, !isService else { return nil }
+        return RestartProblem(.configuration, "\(file.path) now has CR line ends: save it with LF")
     }
 
     static func isRegularFile(_ path: String) -> Bool {

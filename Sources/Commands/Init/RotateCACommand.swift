@@ -95,7 +95,7 @@ enum RotateCACommand {
         }
         guard obstacles.isEmpty else {
             throw .refused(
-                (["it is too early for \"\(step)\", so nothing was changed:"]
+                (["the cluster is not ready for \"\(step)\", so nothing was changed:"]
                     + obstacles.map { RowText.line("  - \($0)") })
                     .joined(separator: "\n"))
         }

@@ -114,7 +114,7 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        let store = DirectoryCheck(directory, of: identity, log: log)
+        let store = DirectoryCheck(directory, of: identity, log: log, status: status)
         let check = RestartCheck(running: configuration, source: source, tls: tls, store: store)
         let changes = LeaderChangeFile(in: directory, of: identity, logger: logger)
         observer = MemberObserver(check, changes, status, metrics, activity, sink, memory)

@@ -13,12 +13,14 @@ final class DirectoryCheck: Sendable {
     let identity: Identity
     private let folder: String
     private let logFolder: String
+    let status: SharedStatus
     /// Weak, so that a blocked check does not keep the files of a stopped member open.
     private weak let log: LogStore?
     /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
     private let openFiles: [(name: String, id: FileIdentity?)]
 
-    init(_ directory: DataDirectory, of identity: Identity, log: LogStore) {
+    init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: SharedStatus) {
+        self.status = status
         (self.identity, self.log, folder, logFolder) = (
             identity, log, directory.path, directory.logPath
         )
@@ -50,17 +52,30 @@ final class DirectoryCheck: Sendable {
             throw .refused(
                 "--data-dir is now \(next.dataDirectory), but this member's data is in \(folder)")
         }
+        let wanted = layout.logFolder(for: next)
+        // A start creates the parents of --wal-dir even if the log stays where it is.
+        if let parent = wanted.map(DataDirectory.parent), FileIdentity(path: parent) == nil,
+            let error = Self.creationError(in: parent)
+        {
+            throw .refused("--wal-dir cannot be created: \(error)")
+        }
         let found = try layout.survey(
             etcd: EtcdFiles(layout, walDirectory: next.walDirectory),
-            logFolder: layout.logFolder(for: next),
+            logFolder: wanted,
             isLocked: true)
         let decision = StartDecision(
             StartFacts(store: found.store, etcd: found.etcd, joins: false, source: .flags))
         if case .refuse(let refusal) = decision {
             throw .refused(layout.text(of: refusal, walDirectory: next.walDirectory))
         }
-        let stored = try withStorageErrors(in: folder) { () throws(StorageError) in
-            try DataDirectory(path: folder, disk: OverlayDisk(takesLocks: false)).identity()
+        let (stored, nextLog) = try withStorageErrors(in: folder) { () throws(StorageError) in
+            let directory = try DataDirectory(
+                path: folder, logFolder: wanted, disk: OverlayDisk(takesLocks: false))
+            return (try directory.identity(), directory.logPath)
+        }
+        guard FileIdentity(path: nextLog) == FileIdentity(path: logFolder) else {
+            throw .refused(
+                "--wal-dir selects \(nextLog), a copy that lacks the latest writes to \(logFolder)")
         }
         guard decision == .restart, stored?.identity == identity else {
             throw .refused("\(folder)/\(FileName.identity) is not this member's")
@@ -68,6 +83,11 @@ final class DirectoryCheck: Sendable {
     }
 
     private var permissionError: String? {
+        let staging = "\(folder)/incoming"
+        if let error = Self.accessError(staging, R_OK | W_OK | X_OK), InputFile.isDirectory(staging)
+        {
+            return error
+        }
         for directory in [folder, logFolder] {
             if let error = Self.accessError(directory, R_OK | W_OK | X_OK) { return error }
             guard case .success(let names) = Result(catching: { try PosixDisk().list(directory) })
@@ -129,8 +149,23 @@ final class DirectoryCheck: Sendable {
         access(path, mode) == 0 ? nil : errorText(path)
     }
 
+    /// Why no file could be created in a folder, which is itself created if necessary; nil if one could.
+    static func creationError(in folder: String) -> String? {
+        // A dangling link counts as existing, because it cannot be created.
+        var entry = stat()
+        let existing = sequence(first: folder, next: DataDirectory.parent).first {
+            $0 == "/" || $0 == "." || lstat($0, &entry) == 0
+        }
+        return accessError("\(existing ?? folder)/", W_OK | X_OK)
+    }
+
     private static func errorText(_ path: String) -> String {
-        let reason = String(cString: strerror(errno))
-        return "\(path): \(reason), for user \(geteuid())"
+        let (code, absolute) = (errno, Configuration.absolutePath(path))
+        let text = "\(absolute): \(String(cString: strerror(code))), for user \(geteuid())"
+        // A folder may be shared, like /var/log, so only files get a command.
+        guard code == EACCES, InputFile.isFile(path) else { return text }
+        return
+            "\(text); unless it is shared, run: chown \(geteuid()) \(absolute.shellWord) && "
+            + "chmod u+rw \(absolute.shellWord)"
     }
 }

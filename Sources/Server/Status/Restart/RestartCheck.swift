@@ -4,6 +4,7 @@
 
 internal import Diagnostics
 internal import Etcd
+internal import Glibc
 internal import Machine
 internal import Member
 internal import Raft
@@ -31,7 +32,7 @@ struct RestartCheck: Sendable {
         let listed = (own?.peerURLs ?? []).compactMap(EndpointURL.init(valid:))
         let change = SettingsChange(
             running: running, next: next, listedURLs: view.members.count > 1 ? listed : [],
-            memberNames: view.members.map(\.name))
+            memberNames: view.members.map(\.name), bytesInUse: store.status.bytesInUse)
         var report = RestartReport.empty
         report.problems = (settings?.problems ?? []) + certificateProblems(next) + change.problems
         report.problems += store.problems(next) + credentialProblems(next, settings?.environment)
@@ -81,6 +82,10 @@ struct RestartCheck: Sendable {
         var texts = [withoutTokens.credentialFilesError()].compactMap { $0 }.map {
             redacted($0, next)
         }
+        if !texts.isEmpty {
+            let present = Set(next.tlsFiles).sorted().filter { FileIdentity(path: $0) != nil }
+            texts += present.compactMap { DirectoryCheck.accessError($0, R_OK) }
+        }
         let now = WallClock.secondsSince1970
         var files: Set<String> = []
         for certificate in next.certificateReports() {
@@ -121,6 +126,8 @@ struct RestartCheck: Sendable {
                 _ = try BucketAccess(environment, read: ArchiveLocation.readText)
             }
             return []
+        } catch .file(let path, let problem) where path == next.joinTokenFile {
+            return [RestartProblem(.configuration, "--martlet-join-token-file: \(problem)")]
         } catch {
             return [RestartProblem(.configuration, redacted("\(error)", next))]
         }

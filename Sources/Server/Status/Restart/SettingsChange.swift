@@ -15,6 +15,7 @@ struct SettingsChange {
     /// The URLs at which peers reach this member; empty if it has no peers.
     let listedURLs: [EndpointURL]
     let memberNames: [String]
+    let bytesInUse: Int64
 
     var problems: [RestartProblem] {
         var texts = ListenerCheck(running: running, next: next).errors + logErrors
@@ -23,6 +24,13 @@ struct SettingsChange {
         }
         if next.name != running.name, memberNames.contains(next.name) {
             texts.append("--name is now \(next.name), which another member has")
+        }
+        if let quota = next.quotaBackendBytes,
+            quota < min(bytesInUse, running.quotaBackendBytes ?? .max)
+        {
+            texts.append(
+                "--quota-backend-bytes is now below the size of the data, so it would refuse writes"
+            )
         }
         let listeners = [
             listenerProblem("--listen-peer-urls", \.listenPeerURLs, reachedAt: listedURLs),
@@ -36,21 +44,21 @@ struct SettingsChange {
     private var logErrors: [String] {
         (next.logOutputs + [next.auditLogOutput].compactMap { $0 }).compactMap { output in
             guard case .file(let path) = output else { return nil }
+            guard !path.hasSuffix("/") else { return "the log \(path) names a folder" }
             // Omitting O_CREAT leaves the disk unchanged, and O_NONBLOCK keeps a pipe from blocking.
             let descriptor = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC)
             guard descriptor < 0 else {
                 close(descriptor)
                 return nil
             }
-            let code = errno
-            var folder = DataDirectory.parent(of: path)
-            // Only the audit log's folder is created.
-            while output == next.auditLogOutput, access(folder, F_OK) != 0, folder.count > 1 {
-                folder = DataDirectory.parent(of: folder)
+            let (code, folder) = (errno, DataDirectory.parent(of: path))
+            guard code == ENOENT else {
+                return "cannot write the log \(path): \(String(cString: strerror(code)))"
             }
             let error =
-                code == ENOENT
-                ? DirectoryCheck.accessError(folder, W_OK | X_OK) : String(cString: strerror(code))
+                output == next.auditLogOutput
+                ? DirectoryCheck.creationError(in: folder)
+                : DirectoryCheck.accessError(folder, W_OK | X_OK)
             return error.map { "cannot write the log \(path): \($0)" }
         }
     }
@@ -128,8 +136,8 @@ struct SettingsChange {
             return RestartProblem(
                 .unverified, "the client TLS settings have changed, and may lock out clients")
         }
-        return next.certFile == running.certFile
-            ? nil : serverCertificateProblem(next.certFile, for: next.advertiseClientURLs)
+        let isNew = next.certFile != running.certFile
+        return serverCertificateProblem(next.certFile, for: isNew ? next.advertiseClientURLs : [])
     }
 
     private func serverCertificateProblem(_ file: String, for urls: [EndpointURL])
