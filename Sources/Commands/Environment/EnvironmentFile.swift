@@ -8,11 +8,12 @@ enum EnvironmentFile {
     private typealias Statement = EnvironmentStatement
 
     /// The text of a file, with Unix line ends and without a byte-order mark, and the errors of the file as it is.
-    static func read(_ path: String) throws(ConfigurationError) -> (text: String, errors: [String])
-    {
+    static func read(_ path: String) throws(ConfigurationError) -> (
+        text: String, errors: [String], hasCarriageReturns: Bool
+    ) {
         let raw = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
         let text = raw.trimmingPrefix("\u{feff}").map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 }
-        return (String(text), errors(in: raw, of: path))
+        return (String(text), errors(in: raw, of: path), raw.unicodeScalars.contains("\r"))
     }
 
     /// Parses the variables; the last assignment of a name wins.

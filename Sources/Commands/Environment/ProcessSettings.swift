@@ -28,7 +28,7 @@ struct ProcessSettings: SettingsSource {
         shown =
             Flag.redacting([path] + arguments)
             + Flag.redacting(variables: variables, file: file?.text)
-        pipedText = file.flatMap { WatchedEnvironment.isRegularFile($0.path) ? nil : $0.text }
+        pipedText = file.flatMap { InputFile.isFile($0.path) ? nil : $0.text }
         program = path.contains("/") && access(path, X_OK) == 0 ? path : nil
     }
 

@@ -4,6 +4,7 @@
 
 internal import Diagnostics
 internal import Glibc
+internal import Offline
 internal import Server
 internal import Settings
 internal import Transport
@@ -20,14 +21,11 @@ struct WatchedEnvironment: Sendable {
         init(_ path: String) {
             (self.path, stamp) = (path, FileStamp(path: path))
             if access(path, F_OK) != 0, errno == ENOENT { variables = [:] }
-            guard WatchedEnvironment.isRegularFile(path),
+            guard InputFile.isFile(path),
                 case .success(let contents) = Result(catching: { try EnvironmentFile.read(path) })
             else { return }
             (variables, errors) = (EnvironmentFile.variables(in: contents.text), contents.errors)
-            if case .success(let bytes) = Result(catching: { try ConfigurationFile.readBytes(path) }
-            ) {
-                hasCarriageReturns = bytes.contains(UInt8(ascii: "\r"))
-            }
+            hasCarriageReturns = contents.hasCarriageReturns
         }
     }
 
@@ -96,10 +94,5 @@ struct WatchedEnvironment: Sendable {
         }
         guard current.hasCarriageReturns, !file.hasCarriageReturns, !isService else { return nil }
         return RestartProblem(.configuration, "\(file.path) now has CR line ends: save it with LF")
-    }
-
-    static func isRegularFile(_ path: String) -> Bool {
-        var status = stat()
-        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 }
