@@ -4,6 +4,7 @@
 
 internal import Etcd
 internal import Machine
+internal import Member
 internal import Offline
 internal import Settings
 
@@ -186,6 +187,11 @@ struct CommandFlags {
                 "--\(name): \"\(text(name))\" is not valid: expected a duration such as 30s or 5m")
         }
         return value
+    }
+
+    /// The time at which a duration flag ends if it starts now, in monotonic nanoseconds.
+    func deadline(after name: String) throws(CommandError) -> UInt64 {
+        MonotonicClock.nanoseconds + UInt64(max(0, try duration(name).milliseconds)) * 1_000_000
     }
 
     func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)

@@ -44,8 +44,7 @@ struct PeerCommandClient {
                     + "member's certificate or join token. Run it on a member's machine, or unset the variable"
             )
         }
-        let wait = try flags.duration("wait")
-        deadline = MonotonicClock.nanoseconds + UInt64(max(0, wait.milliseconds)) * 1_000_000
+        deadline = try flags.deadline(after: "wait")
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
         do {
             let tls = try configuration.loadedPeerTLS { _ in }
@@ -168,10 +167,6 @@ struct PeerCommandClient {
             return false
         }
         return DeclareMembersResponse(valid: bytes)?.surplus.contains(configuration.name) == true
-    }
-
-    func members() throws(CommandError) -> [MemberRow] {
-        try declareDesiredSize(Self.sizeQuery).members.map(MemberRow.init)
     }
 
     /// The members that do not respond, have lost their data, or are cut off from the leader.

@@ -69,12 +69,11 @@ extension Diagnosis {
     }
 
     private func json(_ link: LinkReport) -> JSON {
-        let isWorking = link.isConnected && !link.isUnresponsive
-        return JSON([
-            ("to", JSON(link.member.idText)), ("connected", JSON(isWorking)),
+        JSON([
+            ("to", JSON(link.member.idText)), ("connected", JSON(link.isWorking)),
             (
                 "round_trip_ms",
-                JSON(isWorking ? link.roundTripMicroseconds.milliseconds : nil)
+                JSON(link.isWorking ? link.roundTripMicroseconds.milliseconds : nil)
             ),
             ("error", JSON(link.failure.isEmpty ? nil : link.failure)),
         ])

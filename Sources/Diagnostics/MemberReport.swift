@@ -191,6 +191,8 @@ package struct LinkReport: FieldMessage {
     /// Whether the connection for forwarded requests is down.
     package var lacksForwarding = false
 
+    package var isWorking: Bool { isConnected && !isUnresponsive }
+
     package init(member: UInt64 = 0, isConnected: Bool = false) {
         (self.member, self.isConnected) = (member, isConnected)
     }

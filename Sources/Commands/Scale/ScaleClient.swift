@@ -10,7 +10,6 @@ internal import Offline
 internal import Storage
 
 protocol ScaleClient {
-    func members() throws(CommandError) -> [MemberRow]
     func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64]
     /// Tries once to remove a member, and returns what to report if it is still there afterward.
     func remove(_ member: MemberRow, among members: [MemberRow]) -> String
@@ -18,6 +17,12 @@ protocol ScaleClient {
         -> DeclareMembersResponse
     /// Waits before the next attempt; throws `reason` once the deadline has passed.
     func pause(because reason: String) throws(CommandError)
+}
+
+extension ScaleClient {
+    func members() throws(CommandError) -> [MemberRow] {
+        try declareDesiredSize(PeerCommandClient.sizeQuery).members.map(MemberRow.init)
+    }
 }
 
 extension PeerCommandClient: ScaleClient {
@@ -50,13 +55,7 @@ final class AdministratorScaleClient: ScaleClient {
     init(_ flags: CommandFlags) throws(CommandError) {
         endpoints = try EndpointFlags(flags)
         urls = endpoints.urls
-        deadline =
-            MonotonicClock.nanoseconds + UInt64(max(0, try flags.duration("wait").milliseconds))
-            * 1_000_000
-    }
-
-    func members() throws(CommandError) -> [MemberRow] {
-        try declareDesiredSize(PeerCommandClient.sizeQuery).members.map(MemberRow.init)
+        deadline = try flags.deadline(after: "wait")
     }
 
     func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64] {
@@ -73,8 +72,7 @@ final class AdministratorScaleClient: ScaleClient {
                     throw .refused(
                         "the leader lacks --martlet-members, and would ignore a desired size")
                 }
-                let connected = leader.links.filter { $0.isConnected && !$0.isUnresponsive }.map(
-                    \.member)
+                let connected = leader.links.filter(\.isWorking).map(\.member)
                 return survey.members.filter {
                     !survey.isFollowing($0) && !connected.contains($0.row.id)
                 }.map(\.row.id)

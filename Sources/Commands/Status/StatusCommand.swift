@@ -64,11 +64,10 @@ enum StatusCommand {
         let (began, share) = (MonotonicClock.nanoseconds, UInt64(timeout) * 10_000)
         if flags.isGiven("can-stop") {
             try flags.refuse(["bundle"], "cannot be used with --can-stop")
-            let wait = UInt64(max(0, try flags.duration("wait").milliseconds)) * 1_000_000
             let gate = CanStop(
                 word: flags.text("can-stop"), endpoints: endpoints, format: format,
                 pollNanoseconds: 100 * share)
-            Console.finish(try gate.run(until: began + wait), statusIfLost: 3)
+            Console.finish(try gate.run(until: flags.deadline(after: "wait")), statusIfLost: 3)
         }
         try flags.refuse(["wait"], "needs --can-stop")
         var poll = CheckedPoll(endpoints, until: began + 70 * share)

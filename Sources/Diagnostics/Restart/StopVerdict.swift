@@ -100,7 +100,7 @@ package struct StopVerdict {
                 guard let report = from.report, let link = report.link(to: to.row.id) else {
                     return false
                 }
-                return link.isConnected && !link.isUnresponsive && !link.lacksForwarding
+                return link.isWorking && !link.lacksForwarding
             }
     }
 
