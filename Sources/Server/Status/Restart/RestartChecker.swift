@@ -35,7 +35,8 @@ final class RestartChecker: Sendable {
 
     func start() {
         _ = SystemThread { [self] in
-            var began = MonotonicClock.nanoseconds - Self.gapNanoseconds
+            // The first request is due at once. The clock starts at boot, which may be less than a gap ago.
+            var began = max(MonotonicClock.nanoseconds, Self.gapNanoseconds) - Self.gapNanoseconds
             while let number = awaitNextCheck(after: began) {
                 began = MonotonicClock.nanoseconds
                 var result = check.run { state.withLock { $0.peers } }
