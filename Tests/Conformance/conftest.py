@@ -22,6 +22,7 @@ import pytest
 from client import Client, WatchStream
 from cluster import wait_until
 from etcdctl import TOOLS
+from hosts import running_hosts
 from server import Server, is_etcd
 from v2 import V2
 
@@ -176,3 +177,9 @@ def shim(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def empty(start: Callable[..., tuple[Server, Client]]) -> Client:
     """A client of a server that nobody used before."""
     return start()[1]
+
+
+@pytest.fixture
+def hosts(tmp_path):
+    with running_hosts(tmp_path) as running:
+        yield running

@@ -13,19 +13,12 @@ import urllib.request
 import pytest
 
 from cluster import Cluster, wait_until
-from hosts import running_hosts
 from latent_faults import LATENT
 from migration import martlet
 from server import HOST, binary, free_port
 from status import finding, flags_of, healthy
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
-
-
-@pytest.fixture
-def hosts(tmp_path):
-    with running_hosts(tmp_path) as running:
-        yield running
 
 
 def test_the_gate_waits_for_the_member_that_was_stopped(hosts):

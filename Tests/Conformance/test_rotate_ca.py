@@ -16,19 +16,12 @@ import pytest
 
 from client import Client
 from cluster import wait_until
-from hosts import running_hosts
 from migration import martlet
 from test_init import files
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
 STEPS = ["trust", "issue", "retire", "finish"]
-
-
-@pytest.fixture
-def hosts(tmp_path):
-    with running_hosts(tmp_path) as running:
-        yield running
 
 
 def rotate(hosts, *words, folder=None):

@@ -50,7 +50,7 @@ def test_a_healthy_cluster_has_no_findings_and_is_found_from_one_endpoint(tmp_pa
         assert re.split(r"  +", lines[0]) == [
             "NAME", "ROLE", "STATE", "LAG", "RELEASE", "SIZE", "FSYNC", "PEER RTT", "ALARMS", "BACKUP", "CERT EXPIRY"]
         assert re.search(r"leader +up +0 .* kB of 8.6 GB", "\n".join(lines))
-        wait_until(lambda: " s ago" in martlet("status", one, status=None).stdout, "the first backup")
+        wait_until(lambda: " s ago" in martlet("status", one, "--timeout=20s").stdout, "the first backup")
         assert "Verdict: healthy, tolerates 1 failure" in lines
 
 

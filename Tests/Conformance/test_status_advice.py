@@ -15,7 +15,6 @@ from pathlib import Path
 import pytest
 
 from cluster import wait_until
-from hosts import running_hosts
 from migration import martlet, tool
 from server import binary
 from status import finding, healthy, status
@@ -23,12 +22,6 @@ from status import finding, healthy, status
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
 DAY = 86_400
-
-
-@pytest.fixture
-def hosts(tmp_path):
-    with running_hosts(tmp_path) as running:
-        yield running
 
 
 def with_clock(folder, seconds, *words):
