@@ -226,12 +226,12 @@ crash: build
 # The long fault tests run the shipped default, which the test clusters of `make test` disable.
 soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
 
-# The second pytest run has etcdctl's own performance and data size checks, which take minutes.
 restarts: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && $(PYTEST) -q -s -m slow test_can_stop_seeded.py
 	cd Tests/Conformance && $(PYTEST) -q -m slow -n 4 test_rotate_ca.py
 
+# The second pytest run has etcdctl's own performance and data size checks, which take minutes.
 soak: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
