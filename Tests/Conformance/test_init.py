@@ -100,7 +100,7 @@ def test_from_init_to_a_healthy_cluster_that_grows_and_is_renewed(machines):
     assert "bootstrapped cluster" in machines.run(1, "bootstrap --wait=60s").stdout
     wait_until(lambda: machines.client("admin", binary(), "status").returncode == 0, "no findings")
     assert machines.client("admin", etcdctl, "put", "/a/b/c", "v").stdout == "OK\n"
-    assert "healthy, tolerates 1 failure" in machines.run(0, "status").stdout
+    wait_until(lambda: "healthy, tolerates 1 failure" in machines.run(0, "status").stdout, "the local verdict")
     assert "/a/b/" in machines.run(0, "top").stdout
     assert machines.run(2, "shell -f csv 'SELECT key FROM keys'").stdout == '"key"\n"/a/b/c"\n'
 

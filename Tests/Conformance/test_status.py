@@ -46,11 +46,15 @@ def test_a_healthy_cluster_has_no_findings_and_is_found_from_one_endpoint(tmp_pa
         assert document["leader"] == cluster.members[cluster.leader()].name
         assert "fast failover is off" in document["failure_detection"]
         assert conditions(document) == {"n0": "up", "n1": "up", "n2": "up"}
-        lines = martlet("status", one, "--timeout=20s").stdout.splitlines()
+
+        def table():
+            done = martlet("status", one, "--timeout=20s", status=None)
+            return done.returncode == 0 and " s ago" in done.stdout and done.stdout.splitlines()
+
+        lines = wait_until(table, "the first backup, and no finding")
         assert re.split(r"  +", lines[0]) == [
             "NAME", "ROLE", "STATE", "LAG", "RELEASE", "SIZE", "FSYNC", "PEER RTT", "ALARMS", "BACKUP", "CERT EXPIRY"]
         assert re.search(r"leader +up +0 .* kB of 8.6 GB", "\n".join(lines))
-        wait_until(lambda: " s ago" in martlet("status", one, "--timeout=20s").stdout, "the first backup")
         assert "Verdict: healthy, tolerates 1 failure" in lines
 
 

@@ -22,7 +22,8 @@ struct PeerProbe {
     private let clockSkewWarning: RateLimitedWarning
     /// The moving average of the round-trip time, in nanoseconds; nil before the first response.
     private(set) var mean: UInt64?
-    private var last: UInt64 = 0
+    /// The last two round trips; `max` until they are measured.
+    private var last: (UInt64, UInt64) = (.max, .max)
     /// By how many nanoseconds the member's clock is ahead; 0 if it differs by less than a second.
     private(set) var clockLead: Int64 = 0
 
@@ -32,9 +33,10 @@ struct PeerProbe {
         clockSkewWarning = RateLimitedWarning(logger)
     }
 
-    /// The lower of the average and the last round trip, in nanoseconds, since one outage inflates the average for
-    /// minutes; 0 before the first response.
-    var recentRoundTrip: UInt64 { min(mean ?? 0, last) }
+    /// The lowest of the average and the last two round trips, in nanoseconds; 0 before the first response.
+    ///
+    /// One pause of either member inflates the average for minutes, but says nothing about the network.
+    var recentRoundTrip: UInt64 { min(mean ?? 0, last.0, last.1) }
 
     /// Encodes a probe; `now` is the monotonic time in nanoseconds.
     static func request(at now: UInt64 = MonotonicClock.nanoseconds) -> [UInt8] {
@@ -77,7 +79,7 @@ struct PeerProbe {
     /// etcd exports the same average, and its alert rule relies on it: a single slow raw sample would fire the alert.
     private mutating func smoothed(_ roundTrip: UInt64) -> UInt64 {
         let next = mean.map { $0 - $0 / 8 + roundTrip / 8 } ?? roundTrip
-        (mean, last) = (next, roundTrip)
+        (mean, last) = (next, (last.1, roundTrip))
         return next
     }
 

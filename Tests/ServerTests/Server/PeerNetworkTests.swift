@@ -108,6 +108,9 @@ import Transport
             probe.handleResponse(PeerProbe.request(at: 0), now: milliseconds * 1_000_000)
         }
         #expect(counts.roundTripSeconds.snapshot().sum == 0.103)
+        #expect(probe.recentRoundTrip == 1_000_000)
+        probe.handleResponse(PeerProbe.request(at: 0), now: 801_000_000)
+        #expect(probe.recentRoundTrip > 100_000_000)
     }
 
     @Test("probe: a short probe is echoed, and a short or absurd response does no harm")
