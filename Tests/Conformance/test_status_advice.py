@@ -10,8 +10,10 @@ import re
 import shlex
 import shutil
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
+import grpc
 import pytest
 
 from cluster import wait_until
@@ -58,10 +60,13 @@ def test_the_fix_for_a_lost_quorum_names_the_data_directory(hosts):
 
 
 def test_dropped_large_packets_are_no_one_way_partition(hosts):
-    for peer in hosts.all[:2]:
-        hosts.all[2].filter(f"ip saddr {peer.address} meta length > 1200 drop")
+    name = healthy(*hosts.flags, "--ignore=leader-changes")["leader"]
+    victim, *peers = sorted(hosts.all, key=lambda host: host.name == name)
+    for peer in peers:
+        victim.filter(f"ip saddr {peer.address} meta length > 1200 drop")
     wait_until(lambda: "path MTU" in str(status(*hosts.flags)["findings"]), "the idle cluster shows the cause")
-    with hosts.client(hosts.all[0]) as client:
+    # The write times out if the victim has become the leader; its packets are dropped in either case.
+    with hosts.client(peers[-1]) as client, suppress(grpc.RpcError):
         client.put(b"large", os.urandom(100_000))
     assert "One-way" not in str(finding("partition", *hosts.flags, saying="large packets")[1])
 
