@@ -21,7 +21,7 @@ struct CanStop {
             let (survey, committed) = CheckedPoll.strictSurvey(
                 endpoints, pollNanoseconds: pollNanoseconds)
             let isLast = MonotonicClock.nanoseconds >= deadline
-            var reasons = Diagnosis(survey).findings.flatMap(\.evidence)
+            let reasons: [String]
             if !survey.members.isEmpty {
                 let member = try member(in: survey)
                 let verdict = StopVerdict(stopping: member, in: survey, committed: committed)
@@ -34,9 +34,10 @@ struct CanStop {
                     return try show(verdict, on: member)
                 }
                 reasons = verdict.reasons
-            } else if isLast {
-                throw .refused(
-                    RowText.line("no member could be asked: \(reasons.joined(separator: "; "))"))
+            } else {
+                reasons = Diagnosis(survey).findings.flatMap(\.evidence)
+                let text = "no member could be asked: \(reasons.joined(separator: "; "))"
+                if isLast { throw .refused(RowText.line(text)) }
             }
             if reasons != lastReasons {
                 for reason in reasons { Console.warn(RowText.line("waiting: \(reason)")) }

@@ -15,11 +15,14 @@ struct CheckedPoll {
     private let begun: [UInt64: UInt64]
     /// The newest check of each run.
     private var checks: [UInt64: RestartReport] = [:]
+    /// The responses to the first poll, in the order in which their members are asked again.
+    private var relays: [Survey.Attempt]
 
     /// Makes the first poll; deadlines are in monotonic nanoseconds.
     init(_ endpoints: EndpointFlags, until deadline: UInt64) {
         poll = ClusterPoll(endpoints)
         first = poll.run(until: deadline)
+        relays = first
         begun = Dictionary(
             first.flatMap(\.reports).compactMap(\.restart).map { ($0.run, $0.begun) }
         ) { min($0, $1) }
@@ -53,10 +56,16 @@ struct CheckedPoll {
             !pendingURLs.isEmpty
         {
             usleep(20_000)
-            record(
-                poll.run(
-                    only: pendingURLs,
-                    until: min(deadline, MonotonicClock.nanoseconds + pollNanoseconds)))
+            let asked = pendingURLs
+            let attempts = poll.run(
+                only: asked, until: min(deadline, MonotonicClock.nanoseconds + pollNanoseconds))
+            record(attempts)
+            let failed = asked.filter { url in
+                !attempts.contains { $0.url == url && !$0.reports.isEmpty }
+            }
+            relays =
+                relays.filter { !failed.contains($0.url) }
+                + relays.filter { failed.contains($0.url) }
         }
     }
 
@@ -75,7 +84,7 @@ struct CheckedPoll {
     /// As few URLs as reach all members whose check is outstanding; one usually relays the reports of all.
     private var pendingURLs: [EndpointURL] {
         var pending = Set(begun.keys.filter { checks[$0].map(isNew) != true })
-        return first.filter { attempt in
+        return relays.filter { attempt in
             let runs = attempt.reports.compactMap(\.restart?.run)
             defer { pending.subtract(runs) }
             return !pending.isDisjoint(with: runs)

@@ -14,7 +14,9 @@ extension Survey {
         return Finding(
             .restartUnchecked, .risk, "It is not known whether every member could restart.",
             evidence: unchecked.map { "The restart check of \($0) did not finish in time." },
-            fix: "Run \"martlet status --timeout=10s\".")
+            fix:
+                "Run the command again with a longer --timeout. If that does not help, check the host's disk and DNS."
+        )
     }
 
     private func blockedRestart(of name: String, _ report: MemberReport) -> Finding? {
