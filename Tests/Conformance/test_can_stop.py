@@ -114,6 +114,17 @@ def test_a_copy_of_the_running_wal_is_no_new_wal_directory(hosts):
     shutil.copytree(first, second)
     host.set("ETCD_WAL_DIR", second)
     assert "a copy that lacks the latest writes" in hosts.can_stop(host).stdout
+    wait_until(lambda: hosts.accepts_write(host), "a write that the copy lacks")
+    with hosts.client(host) as client:
+        client.get(b"probe")
+    host.stop()
+    host.start()
+    assert host.process.wait(60) != 0
+    assert "may lack acknowledged writes" in (host.folder / "log").read_text()
+    shutil.rmtree(second)
+    shutil.copytree(first, second)
+    host.start()
+    wait_until(lambda: hosts.accepts_write(host), "it starts on a complete copy")
 
 
 def test_the_configuration_file_is_read_again(tmp_path):

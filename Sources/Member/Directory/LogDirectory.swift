@@ -79,6 +79,13 @@ package struct LogDirectory {
         // An operator may have moved a separate log to `target`; then its mark still matches. A log that was moved out
         // of the data directory has no mark, and is accepted below.
         if let pointer, let owner, owner.matches(with: pointer) {
+            // So does the mark of a copy that was made while the member ran.
+            if let original = try LogMark.read("\(current)/\(ownerName)", disk),
+                original.location == directory, original.matches(with: pointer),
+                try !hasFiles(of: current, in: target, disk)
+            {
+                throw LogMismatch.staleCopy(target, of: current).error
+            }
             return .separate(LogMark(marks: pointer.marks, location: target))
         }
         guard isInUse else { throw LogMismatch.noData(target, directory).error }
@@ -94,6 +101,20 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in
             guard try disk.exists(path) else { return false }
             return try disk.list(path).contains { !nonLogFileNames.contains($0) }
+        }
+    }
+
+    /// Whether `copy` has every file of the log in `original`, with the same content.
+    private static func hasFiles(of original: String, in copy: String, _ disk: any Disk)
+        throws(StorageError) -> Bool
+    {
+        try onDisk { () throws(DiskError) in
+            for name in try disk.list(original) where LogStore.creates(name) {
+                guard try disk.exists("\(copy)/\(name)"),
+                    try disk.haveSameContent("\(original)/\(name)", "\(copy)/\(name)")
+                else { return false }
+            }
+            return true
         }
     }
 
@@ -209,6 +230,8 @@ private enum LogMismatch {
     case noData(String, String)
     /// There are two logs (the data directory's own log, the other log, data directory).
     case twoLogs(String, String, String)
+    /// The log is a copy that differs from the one that the member last used.
+    case staleCopy(String, of: String)
     /// The log was last used with another data directory, or with another state of this one.
     case wrongPair(String, String, used: String)
 
@@ -230,6 +253,9 @@ private enum LogMismatch {
         case .twoLogs(let own, let other, let directory):
             "\(directory) has its log in \(own), but there is one in \(other) too: nothing was changed. Set another "
                 + "--wal-dir, or move away the log that is not this member's"
+        case .staleCopy(let copy, let original):
+            "the log in \(copy) differs from the one in \(original), which this member last used, and may lack "
+                + "acknowledged writes. Nothing was changed. Replace it with a new copy while the member is stopped"
         case .wrongPair(let log, let directory, let used):
             "the log in \(log) does not belong to \(directory) in its current state: it was last used with "
                 + (used == directory ? "a newer state of it" : used)

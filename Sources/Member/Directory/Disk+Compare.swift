@@ -1,0 +1,23 @@
+// Disk+Compare.swift: compares two files.
+// Belongs here: reading them in chunks. Never here: what a difference means (LogDirectory.swift).
+
+internal import Storage
+
+extension Disk {
+    func haveSameContent(_ first: String, _ second: String) throws(DiskError) -> Bool {
+        let (left, right) = (try open(first, create: false), try open(second, create: false))
+        let (size, chunkBytes) = (try left.size(), 1 << 20)
+        guard try right.size() == size else { return false }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * chunkBytes, alignment: 8)
+        defer { buffer.deallocate() }
+        for offset in stride(from: 0, to: size, by: chunkBytes) {
+            let count = Int(min(size - offset, UInt64(chunkBytes)))
+            let (front, back) = (buffer.prefix(count), buffer.suffix(count))
+            guard try left.read(into: .init(rebasing: front), at: offset) == count,
+                try right.read(into: .init(rebasing: back), at: offset) == count,
+                front.elementsEqual(back)
+            else { return false }
+        }
+        return true
+    }
+}
