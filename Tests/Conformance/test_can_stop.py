@@ -118,8 +118,11 @@ def test_a_copy_of_the_running_wal_is_no_new_wal_directory(hosts):
     with hosts.client(host) as client:
         client.get(b"probe")
     host.stop()
-    host.start()
-    assert host.process.wait(60) != 0
+    (host.folder / "alias").symlink_to(host.disk / "data")
+    for directory in host.disk / "data", host.folder / "alias":
+        host.set("ETCD_DATA_DIR", directory)
+        host.start()
+        assert host.process.wait(60) != 0
     assert "may lack acknowledged writes" in (host.folder / "log").read_text()
     shutil.rmtree(second)
     shutil.copytree(first, second)

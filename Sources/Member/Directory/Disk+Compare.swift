@@ -1,6 +1,7 @@
 // Disk+Compare.swift: compares two files.
 // Belongs here: reading them in chunks. Never here: what a difference means (LogDirectory.swift).
 
+internal import Glibc
 internal import Storage
 
 extension Disk {
@@ -15,7 +16,7 @@ extension Disk {
             let (front, back) = (buffer.prefix(count), buffer.suffix(count))
             guard try left.read(into: .init(rebasing: front), at: offset) == count,
                 try right.read(into: .init(rebasing: back), at: offset) == count,
-                front.elementsEqual(back)
+                let start = buffer.baseAddress, memcmp(start, start + back.startIndex, count) == 0
             else { return false }
         }
         return true

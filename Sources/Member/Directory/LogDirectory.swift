@@ -81,7 +81,8 @@ package struct LogDirectory {
         if let pointer, let owner, owner.matches(with: pointer) {
             // So does the mark of a copy that was made while the member ran.
             if let original = try LogMark.read("\(current)/\(ownerName)", disk),
-                original.location == directory, original.matches(with: pointer),
+                original.matches(with: pointer),
+                try !isOtherUser(original.location, of: current, than: directory, disk),
                 try !hasFiles(of: current, in: target, disk)
             {
                 throw LogMismatch.staleCopy(target, of: current).error
@@ -102,6 +103,18 @@ package struct LogDirectory {
             guard try disk.exists(path) else { return false }
             return try disk.list(path).contains { !nonLogFileNames.contains($0) }
         }
+    }
+
+    /// Whether `candidate` is another data directory that points to the log in `path`.
+    private static func isOtherUser(
+        _ candidate: String, of path: String, than directory: String, _ disk: any Disk
+    )
+        throws(StorageError) -> Bool
+    {
+        let isAlias =
+            FileIdentity(path: candidate).map { $0 == FileIdentity(path: directory) } ?? false
+        guard candidate != directory, !isAlias else { return false }
+        return try LogMark.read(defaultPath(candidate), disk)?.location == path
     }
 
     /// Whether `copy` has every file of the log in `original`, with the same content.
@@ -189,9 +202,9 @@ package struct LogDirectory {
     /// Another data directory that last used this log and still points to it; nil if there is none.
     package func otherUser() throws(StorageError) -> String? {
         guard lock != nil, let owner = try LogMark.read("\(path)/\(Self.ownerName)", disk),
-            try LogMark.read(Self.defaultPath(owner.location), disk)?.location == path
+            try Self.isOtherUser(owner.location, of: path, than: directory, disk)
         else { return nil }
-        return owner.location == directory ? nil : owner.location
+        return owner.location
     }
 
     /// Removes the files that the log created, and no others.
