@@ -161,9 +161,11 @@ extension MemberReport {
     /// How this member detects that its leader has failed.
     var failureDetection: String {
         let heartbeat = "heartbeats every \(heartbeatMilliseconds) ms"
-        let threshold = failoverMilliseconds > 0 ? " from \(failoverMilliseconds) ms" : ""
+        let (rule, relation) =
+            has(.hasFixedFailoverTimeout) ? ("fixed", "at") : ("adaptive", "from")
+        let threshold = failoverMilliseconds > 0 ? " \(relation) \(failoverMilliseconds) ms" : ""
         return has(.failsOverFast)
-            ? "adaptive\(threshold) (fast failover), \(heartbeat)"
+            ? "\(rule)\(threshold) (fast failover), \(heartbeat)"
             : "fixed election timeout of \(electionMilliseconds) ms (fast failover is off), \(heartbeat)"
     }
 

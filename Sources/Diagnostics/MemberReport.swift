@@ -12,7 +12,7 @@ package struct MemberReport: FieldMessage {
         case backupFailing, uploadFailing, skipsFsync, compactsAutomatically, failsOverFast
         /// The member has the continuous backup flags, or lacks them although the cluster has an archive.
         case archives, lacksArchiveFlags
-        case archiveLags
+        case archiveLags, hasFixedFailoverTimeout
         /// The member had committed entries that its leader lacked when it was asked afterward.
         case aheadOfLeader
         /// The member lacks `--martlet-members`, so as the leader it ignores the desired size.

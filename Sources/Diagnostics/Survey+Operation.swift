@@ -152,7 +152,7 @@ extension Survey {
             evidence: evidence,
             fix:
                 "Give all members the same --quota-backend-bytes, --heartbeat-interval, --election-timeout, "
-                + "--martlet-failover-timeout and --auto-compaction-retention, and restart one at a time."
+                + "--martlet-failover-* and --auto-compaction-retention, and restart one at a time."
         )
     }
 

@@ -242,6 +242,11 @@ extension Configuration {
 
     /// The failover timeout must tolerate one late heartbeat, and is pointless above the election timeout.
     private func checkFailoverTimeout() throws(ConfigurationError) {
+        guard isFailoverAdaptive || fastFailover && preVote else {
+            throw .conflict(
+                text: "--martlet-failover-adaptive=false needs fast failover: "
+                    + (preVote ? "set --martlet-failover-timeout" : "remove --pre-vote=false"))
+        }
         guard failoverTimeoutMilliseconds > 0 else { return }
         guard preVote else {
             throw .conflict(

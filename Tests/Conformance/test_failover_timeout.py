@@ -16,15 +16,17 @@ pytestmark = pytest.mark.martlet
 
 
 @pytest.mark.cluster
-def test_it_decides_although_the_election_timeout_is_set():
+@pytest.mark.parametrize("adaptive, words", [("true", "adaptive from 2000 ms"), ("false", "fixed at 2000 ms")])
+def test_it_decides_although_the_election_timeout_is_set(adaptive, words):
     """The outage is as the new leader counted it, so a busy machine cannot make it shorter."""
-    with Cluster(3, flags=("--election-timeout=20000", "--martlet-failover-timeout=2000")) as cluster:
+    flags = "--election-timeout=20000", "--martlet-failover-timeout=2000", f"--martlet-failover-adaptive={adaptive}"
+    with Cluster(3, flags=flags) as cluster:
         leader = cluster.members[cluster.leader()]
         assert "fast failover is off" not in leader.log()
         leader.pause()
         cluster.wait_agreed([member for member in cluster.members if member is not leader])
         document = status(*flags_of(cluster), "--timeout=5s")
-        assert document["failure_detection"].startswith("adaptive from 2000 ms")
+        assert document["failure_detection"].startswith(words)
         assert 1900 <= document["leader_changes"][0]["outage_ms"] < 20_000
 
 
@@ -36,6 +38,7 @@ def test_the_log_says_what_turned_fast_failover_off(flag, words):
 
 
 @pytest.mark.parametrize("flags, words", [
+    (["--martlet-failover-adaptive=false", "--election-timeout=1000"], "needs fast failover"),
     (["--martlet-failover-timeout=249"], "must be from 250 ms"),
     (["--martlet-failover-timeout=1001"], "to 1000 ms"),
     (["--martlet-failover-timeout=500", "--pre-vote=false"], "needs pre-votes"),

@@ -15,6 +15,7 @@ package struct ReplicaSettings: Sendable {
     package var fastFailover = true
     /// Replaces `failoverMillisecondsMin` as the lower bound of the fast failover threshold, unless it is 0.
     package var failoverTimeoutMilliseconds: UInt64 = 0
+    package var isFailoverAdaptive = true
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// Reads the clocks that timestamp revisions; no decision depends on these times, and nil records none.

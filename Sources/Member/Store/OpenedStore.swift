@@ -211,6 +211,9 @@ package struct OpenedStore {
             configuration.detectionTicks = detectionTicks
         }
         configuration.failureDetector = settings.makeDetector?(configuration)
+        if let ticks = configuration.detectionTicks, !settings.isFailoverAdaptive {
+            configuration.failureDetector = QuorumDetector(configuration, detectionTicks: ticks)
+        }
         configuration.limits.appendBytesMax = settings.appendBytesMax
         configuration.limits.inflightBytesMax = settings.memory.replicationWindowBytes
         configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes

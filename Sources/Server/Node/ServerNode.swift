@@ -397,6 +397,7 @@ final class ServerNode {
         settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)
         settings.fastFailover = configuration.fastFailover
+        settings.isFailoverAdaptive = configuration.isFailoverAdaptive
         settings.failoverTimeoutMilliseconds = UInt64(configuration.failoverTimeoutMilliseconds)
         settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)

@@ -56,6 +56,11 @@ extension FlagTable {
             --election-timeout is set. 0 means 2.5 heartbeat intervals, and at least 250.
             """),
         Flag(
+            "martlet-failover-adaptive", default: "true", .member, .boolean(\.isFailoverAdaptive),
+            """
+            Lengthen the failover timeout after heartbeat gaps. False suits links that lose packets.
+            """),
+        Flag(
             "initial-election-tick-advance", default: "true", .member,
             .withoutEffect("the first election uses the same timeouts as any other"), .anyBoolean,
             "Shorten the first election timeout after startup."),

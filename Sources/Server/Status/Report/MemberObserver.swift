@@ -207,6 +207,7 @@ final class MemberObserver: Sendable {
         if metrics.backup != nil {
             report.backupIntervalSeconds = max(1, configuration.backup.interval.components.seconds)
         }
+        report.set(.hasFixedFailoverTimeout, if: !configuration.isFailoverAdaptive)
         report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
         report.set(.compactsAutomatically, if: configuration.autoCompaction != .off)
         report.set(.hasManualMembership, if: !configuration.allowsAutomaticJoin)
