@@ -67,7 +67,10 @@ extension ServerTrial {
     }
 
     private func end(_ victims: [SimulatedNode]) {
+        // The delays are the experiment's latency, and no part of the fault.
+        let delays = world.network.delays
         world.network.healAll()
+        world.network.delays = delays
         for node in victims {
             node.disk.faults.syncMicroseconds = world.setup.disk.syncMicroseconds
             if node.pausedUntil == .never {
