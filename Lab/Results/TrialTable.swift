@@ -67,6 +67,12 @@ package struct TrialTable: Sendable {
             else {
                 throw LabError("\(file):\(number + 1): not a trial of \(experiment.name)")
             }
+            let world = experiment.series[series].settings.world.rawValue
+            guard cells[1] == world else {
+                throw LabError(
+                    "\(file):\(number + 1): a trial of world \(cells[1]), not \(world): set --world"
+                )
+            }
             if !commits.contains(String(cells[2])) { commits.append(String(cells[2])) }
             trials[series].append(trial)
         }
