@@ -2,6 +2,8 @@
 // Belongs here: the model, and the settings to which it applies. Never here: trials.
 // Source: Ongaro's thesis, §9.3, for split votes; the distributions of times follow from the same assumptions.
 
+import Glibc
+
 /// The predicted distribution of the time to replace a failed leader.
 ///
 /// The model assumes that all followers got the last heartbeat at the same time, draw their timeouts from the same
@@ -17,7 +19,7 @@ package struct ClosedForm: Sendable {
 
     private static let steps = 4000
     /// The maximum number of consecutive split votes modeled; longer runs are left out of the `led` distribution.
-    private static let roundsMax = 12
+    private static let roundsMax = 40
 
     /// Returns nil for settings to which the model does not apply.
     package init?(_ settings: Settings) {
@@ -36,7 +38,9 @@ package struct ClosedForm: Sendable {
         splitShare = Self.splitShare(followers, votes, latency / range)
         let timeoutMin = Self.milliseconds(settings.timeout)
         let heartbeat = Self.milliseconds(settings.heartbeatSpan)
-        let step = (timeoutMin + range) * 4 / Double(Self.steps)
+        // The buckets must cover repeated split votes, or the mean would lack the tail.
+        let rounds = min(max(4, 1 + log(1e-4) / log(splitShare)), Double(Self.roundsMax))
+        let step = (timeoutMin + range) * rounds / Double(Self.steps)
         self.step = step
         let first = Self.firstTimeout(
             followers, votes, latency: latency / range, timeoutMin: timeoutMin, range: range,
