@@ -318,7 +318,7 @@ sim-ledger: sim-build
 
 # Builds in seconds, because it needs only the consensus core.
 lab:
-	swift build -c release --product martlet-lab --scratch-path .build-lab
+	swift build -c release -Xswiftc -cross-module-optimization --product martlet-lab --scratch-path .build-lab
 	.build-lab/release/martlet-lab $(EXPERIMENT) $(FLAGS)
 
 # The benchmarks build Martlet unless MARTLET names a binary, and install etcd 3.5 unless PEER names one.

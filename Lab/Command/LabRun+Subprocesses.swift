@@ -31,7 +31,9 @@ extension LabRun {
     /// Runs a series against real server processes.
     mutating func runProcesses(_ seriesIndex: Int, _ progress: String) throws(LabError) {
         let settings = experiment.series[seriesIndex].settings
-        let seconds = seeds.count * (settings.length.microseconds / 1_000_000 + 3)
+        let seconds =
+            seeds.count
+            * ((settings.length.microseconds + settings.warmup.microseconds) / 1_000_000 + 3)
         System.progress("\(progress): real processes, about \(seconds) s")
         let output = "\(folder)/processes-\(seriesIndex + 1).txt"
         let arguments = try Self.arguments(settings, seeds)
@@ -77,6 +79,11 @@ extension LabRun {
         if settings.detection == nil {
             result.append("--flag=--election-timeout=\(settings.timeout.microseconds / 1000)")
         }
+        result += (settings.detector?.serverFlags ?? []).map { "--flag=\($0)" }
+        result += [
+            "--warmup", seconds(settings.warmup), "--loss",
+            "\(settings.conditions.loss?.rate ?? 0)",
+        ]
         if settings.latency.minimum >= injectedLatencyMin {
             result += ["--way", String(settings.latency.mean.microseconds)]
         }

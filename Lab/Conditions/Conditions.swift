@@ -45,7 +45,7 @@ package struct Conditions: Sendable, Equatable {
     var ramp: Ramp?
     /// The wait before a lost message is first retransmitted; it doubles after each further loss.
     ///
-    /// If nil, only messages sent with `isReliable` are retransmitted (see `NetworkModel.delay`).
+    /// If nil, only reliable messages are retransmitted (see `NetworkModel.Delivery`).
     var retransmit: Span?
     /// The path of a recorded trace as written in the experiment, and the trace once loaded.
     var tracePath: String?

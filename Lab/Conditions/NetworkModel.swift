@@ -1,7 +1,7 @@
 // NetworkModel.swift: applies the conditions of a series to each message, in the worlds `core` and `server`.
 // Belongs here: delays and losses. Never here: the base latency and the order of messages (the worlds).
 
-import Raft
+package import Raft
 
 /// The state of the links during one trial; both directions of a link share their outages and their trace.
 package struct NetworkModel {
@@ -13,6 +13,7 @@ package struct NetworkModel {
     }
 
     private let conditions: Conditions
+    private let hasDatagramHeartbeats: Bool
     private var random: SeededGenerator
     private var links: [Link] = []
     private let rampOffset: Int
@@ -25,8 +26,9 @@ package struct NetworkModel {
     private static let defaultRetransmit = Span.milliseconds(200)
 
     /// Draws one starting phase of the ramp for all links, and a separate starting point in the trace for each link.
-    package init(_ conditions: Conditions, seed: UInt64) {
-        self.conditions = conditions
+    package init(_ settings: Settings, seed: UInt64) {
+        conditions = settings.conditions
+        hasDatagramHeartbeats = settings.detector?.usesDatagrams == true
         random = SeededGenerator(seed: seed)
         rampOffset = Int(random.next(below: UInt64(conditions.ramp?.period.microseconds ?? 1)))
         for _ in 0..<Self.machinesMax * Self.machinesMax {
@@ -35,19 +37,38 @@ package struct NetworkModel {
         }
     }
 
+    /// How a message is treated when it is lost.
+    package enum Delivery {
+        /// It is never retransmitted, and independent of other messages.
+        case datagram
+        /// It is retransmitted if the conditions have a `retransmit` setting.
+        case configured
+        case reliable
+    }
+
+    package func delivery(of message: Message) -> Delivery {
+        switch message.body {
+        case .heartbeat, .heartbeatAnswer: heartbeatDelivery
+        default: .configured
+        }
+    }
+
+    private var heartbeatDelivery: Delivery { hasDatagramHeartbeats ? .datagram : .configured }
+
     /// The microseconds that a message takes beyond the base latency; nil if it is lost.
     ///
-    /// - Parameters:
-    ///   - now: the send time, which must not decrease between calls.
-    ///   - isReliable: whether to retransmit a lost message even if the conditions have no `retransmit` setting.
-    package mutating func delay(from: Int, to: Int, now: Int, isReliable: Bool = false) -> Int? {
+    /// - Parameter now: the send time, which must not decrease between calls.
+    package mutating func delay(from: Int, to: Int, now: Int, as delivery: Delivery = .configured)
+        -> Int?
+    {
         let link = min(from, to) * Self.machinesMax + max(from, to)
         links[link].outages.removeAll { $0.upperBound <= now }
         var timeout = (conditions.retransmit ?? Self.defaultRetransmit).microseconds
         var waited = 0
         while waited < Self.delayMax {
             if let delay = attempt(on: link, at: now + waited) { return waited + delay }
-            guard isReliable || conditions.retransmit != nil else { return nil }
+            guard delivery == .reliable || delivery == .configured && conditions.retransmit != nil
+            else { return nil }
             waited += timeout
             timeout *= 2
         }
@@ -75,8 +96,8 @@ package struct NetworkModel {
 
     /// The microseconds that a probe and its response take beyond the base latency; nil if either is lost.
     private mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
-        guard let outbound = delay(from: from, to: to, now: now),
-            let inbound = delay(from: to, to: from, now: now)
+        guard let outbound = delay(from: from, to: to, now: now, as: heartbeatDelivery),
+            let inbound = delay(from: to, to: from, now: now, as: heartbeatDelivery)
         else { return nil }
         return outbound + inbound
     }

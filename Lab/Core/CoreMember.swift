@@ -68,8 +68,8 @@ struct CoreMember {
         isPaused = false
     }
 
-    /// The time of the next tick that may have an effect.
-    var nextTickTime: Int { clockOrigin + (ticks + node.ticksUntilDue) * tick }
+    /// The time of the next tick that may have an effect; `mutating` avoids a copy out of the array.
+    var nextTickTime: Int { mutating get { clockOrigin + (ticks + node.ticksUntilDue) * tick } }
 
     /// Skips the idle ticks up to `now`; returns true if a tick is due, which the caller must then deliver.
     mutating func advanceClock(now: Int) -> Bool {

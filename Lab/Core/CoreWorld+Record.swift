@@ -46,6 +46,8 @@ struct CoreRecord {
 extension CoreWorld {
     /// Records the outcome of a Raft step; `role` and `term` are the values before the step.
     mutating func recordStep(at member: Int, _ role: Role, _ term: Term, _ effects: Effects) {
+        // Nearly all steps of a long warm-up end here, before the node is copied.
+        guard record.fault != nil || record.firstTerm == nil || diagram != nil else { return }
         let node = members[member].node
         if node.role != role {
             diagram?.note(at: now, member, "\(node.role), term \(node.term.rawValue)")

@@ -48,7 +48,7 @@ package struct CoreWorld {
         members = memberIndexes.map { CoreMember($0, settings, &root) }
         stallRandom = SeededGenerator(seed: root.next())
         if settings.conditions.affectsNetwork {
-            network = NetworkModel(settings.conditions, seed: root.next())
+            network = NetworkModel(settings, seed: root.next())
         }
         reaches = memberIndexes.map { _ in memberIndexes.map { _ in true } }
         arrivals = memberIndexes.map { _ in memberIndexes.map { _ in 0 } }
@@ -185,18 +185,25 @@ package struct CoreWorld {
             record.heartbeats += 1
             if settings.detector?.usesRoundTrips == true { probe(from: from, to: to) }
         }
-        guard let delay = network == nil ? 0 : network?.delay(from: from, to: to, now: now) else {
+        let delivery = network?.delivery(of: message) ?? .configured
+        guard
+            let delay = network == nil
+                ? 0 : network?.delay(from: from, to: to, now: now, as: delivery)
+        else {
             diagram?.sent(message, at: now, arrives: nil)
             return
         }
-        let time = arrival(from: from, to: to, delay: delay)
+        let time =
+            delivery == .datagram
+            ? now + settings.latency.draw(&networkRandom) + delay
+            : arrival(from: from, to: to, delay: delay)
         diagram?.sent(message, at: now, arrives: reaches[from][to] ? time : nil)
         if reaches[from][to] { events.add(at: time, .message(message)) }
     }
 
     /// Draws the arrival time of a message that is sent now and retransmitted if lost.
     mutating func arrival(from: Int, to: Int) -> Int {
-        let delay = network?.delay(from: from, to: to, now: now, isReliable: true)
+        let delay = network?.delay(from: from, to: to, now: now, as: .reliable)
         return arrival(from: from, to: to, delay: delay ?? 0)
     }
 

@@ -23,19 +23,25 @@ package struct DetectorChoice: Sendable, Equatable {
         case duration(Span)
     }
 
-    /// The name without the parameter.
+    /// The name without the transport and the parameter.
     package let name: String
+    /// Whether heartbeats and their responses are neither retransmitted nor delayed by earlier messages.
+    package let usesDatagrams: Bool
     private let parameter: Parameter?
     private var factory: DetectorFactory?
     /// Whether the detector was supplied by the program that embeds the lab.
     package private(set) var isCustom = false
 
-    private static let builtInNames = ["dynatune", "etcd", "martlet", "phi"]
+    private static let builtInNames = [
+        "akka", "cassandra", "dynatune", "etcd", "martlet", "phi", "quorum",
+    ]
 
-    /// Parses `phi`, `phi:8` or `etcd:500ms`.
+    /// Parses `phi`, `phi:8`, `phi/udp:8` or `etcd:500ms`.
     init(_ word: Substring) throws(LabError) {
         let parts = word.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        name = String(parts[0])
+        let transport = ["/tcp", "/udp"].first { parts[0].hasSuffix($0) }
+        name = String(parts[0].dropLast(transport?.count ?? 0))
+        usesDatagrams = transport.map { $0 == "/udp" } ?? (name == "dynatune")
         guard parts.count == 2 else {
             parameter = nil
             return
@@ -52,10 +58,22 @@ package struct DetectorChoice: Sendable, Equatable {
     /// Ignores the factory, because closures cannot be compared and the name determines the factory.
     package static func == (left: Self, right: Self) -> Bool {
         left.name == right.name && left.parameter == right.parameter
+            && left.usesDatagrams == right.usesDatagrams
     }
 
     /// Whether the world must measure round-trip times for this detector.
     package var usesRoundTrips: Bool { isCustom || name == "dynatune" }
+
+    /// The flags that make a real member use this detector; nil if there are none.
+    var serverFlags: [String]? {
+        guard ["martlet", "quorum"].contains(name), !usesDatagrams, !isCustom else { return nil }
+        let milliseconds =
+            if case .duration(let span) = parameter { span.microseconds / 1000 } else { 250 }
+        return [
+            "--martlet-failover-timeout=\(milliseconds)",
+            "--martlet-failover-adaptive=\(name == "martlet")",
+        ]
+    }
 
     /// Creates one member's detector; `resolve` must have succeeded.
     package func make(_ configuration: Configuration, tick: Span) -> any FailureDetector {
@@ -77,23 +95,40 @@ package struct DetectorChoice: Sendable, Equatable {
         among custom: [String: DetectorFactory], _ settings: Settings
     ) throws(LabError) {
         isCustom = custom[name] != nil
+        if isCustom, settings.world == .processes {
+            throw LabError("world processes cannot run your own detector")
+        }
         switch name {
         case _ where isCustom: factory = custom[name]
         case "etcd":
             try checkDuration(from: settings.heartbeatSpan, to: nil)
             factory = Self.etcd
-        case "martlet":
-            try checkDuration(from: settings.heartbeatSpan, to: settings.timeout)
-            guard settings.preVote, settings.checkQuorum else {
-                throw LabError("detector martlet needs prevote and checkquorum on")
+        case "martlet", "quorum":
+            var minimum = name == "quorum" ? settings.tick : settings.heartbeatSpan
+            // A real member needs 2.5 heartbeat intervals.
+            if settings.world == .processes {
+                minimum = Span(microseconds: settings.heartbeatSpan.microseconds * 5 / 2 - 1000)
             }
-            factory = Self.martlet
+            try checkDuration(from: minimum, to: settings.timeout)
+            guard settings.preVote, settings.checkQuorum else {
+                throw LabError("detector \(name) needs prevote and checkquorum on")
+            }
+            factory = name == "quorum" ? Self.quorum : Self.martlet
+        case "akka":
+            if case .duration = parameter {
+                return factory = { AkkaDetector($0.configuration, pause: $0.parameter) }
+            }
+            try checkNumber(in: 0.5...100)
+            factory = { AkkaDetector($0.configuration, threshold: $0.parameter) }
+        case "cassandra":
+            try checkNumber(in: 0.5...100)
+            factory = { CassandraDetector($0.configuration, threshold: $0.parameter ?? 8) }
         case "phi":
             try checkNumber(in: 0.5...100)
             factory = { PhiAccrualDetector($0.configuration, threshold: $0.parameter ?? 8) }
         case "dynatune":
             try checkNumber(in: 0...1000)
-            factory = { DynatuneDetector($0.configuration, safetyFactor: $0.parameter ?? 2) }
+            factory = { DynatuneDetector($0.configuration, safetyFactor: $0.parameter ?? 3) }
         default:
             let names = (Self.builtInNames + custom.keys).sorted().joined(separator: ", ")
             throw LabError("\"\(name)\" is not a detector; this program has \(names)")
@@ -104,7 +139,7 @@ package struct DetectorChoice: Sendable, Equatable {
         guard let parameter else { return }
         if case .duration(let span) = parameter, span > minimum, span <= maximum ?? span { return }
         throw LabError(
-            "detector \(name) takes a duration above the heartbeat interval \(minimum)"
+            "detector \(name) takes a duration above \(minimum)"
                 + (maximum.map { " and at most the timeout \($0)" } ?? ""))
     }
 
@@ -121,6 +156,12 @@ package struct DetectorChoice: Sendable, Equatable {
             (configuration.electionTimeoutTicks, configuration.electionJitterTicks) = (ticks, ticks)
         }
         return FixedTimeoutDetector(configuration)
+    }
+
+    private static let quorum: DetectorFactory = { setup in
+        QuorumDetector(
+            setup.configuration,
+            detectionTicks: Int((setup.parameter ?? 250 / setup.tickMilliseconds).rounded()))
     }
 
     private static let martlet: DetectorFactory = { setup in

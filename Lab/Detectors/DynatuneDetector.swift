@@ -1,7 +1,7 @@
-// DynatuneDetector.swift: a tuner of election timeout and heartbeat interval in the style of Dynatune.
+// DynatuneDetector.swift: Dynatune's tuning of the election timeout and the heartbeat interval.
 // Belongs here: the algorithm. Never here: its name in experiments (DetectorChoice.swift).
-// Source: Shiozaki and Nakamura, "Dynatune: Dynamic Tuning of Raft Election Parameters Using Network Measurement"
-// (arXiv 2507.15154). Here a leader has one heartbeat interval for all followers, the shortest that any needs.
+// Source: distsys-lab/dynatune at e8aab0809, `handleHeartbeat` and `calculateHeartbeatInterval` in its raft.go, and the
+// defaults in embed/config.go. Documentation/internals/Lab.md lists the differences.
 
 import Glibc
 import Raft
@@ -21,21 +21,26 @@ struct DynatuneDetector: FailureDetector {
     private let fixed: Timeouts
     private let safetyFactor: Double
     private var links: [Link] = []
+    private var random: SeededGenerator
 
-    private static let samplesMin = 10
+    /// Tuning begins with more samples than this.
+    private static let samplesMin = 100
     /// The probability that at least one heartbeat arrives within a timeout.
-    private static let arrivalProbability = 0.999
+    private static let arrivalProbability = 0.99
+    /// A timeout of one tick would expire between any two heartbeats.
+    private static let ticksMin = 2
 
     /// - Parameter safetyFactor: standard deviations that are added to the mean round-trip time.
     init(_ configuration: Configuration, safetyFactor: Double) {
         fixed = Timeouts(configuration)
         self.safetyFactor = safetyFactor
+        random = SeededGenerator(seed: ~configuration.seed)
     }
 
-    /// How many heartbeats have to be sent within a timeout at a loss rate.
+    /// Two more heartbeats than the arrival probability needs at a one-way loss rate.
     static func heartbeatsPerTimeout(lossRate: Double) -> Int {
-        guard lossRate > 0 else { return 1 }
-        return Int((log(1 - arrivalProbability) / log(min(lossRate, 0.99))).rounded(.up))
+        guard lossRate > 0 else { return 2 }
+        return Int((log(1 - arrivalProbability) / log(min(lossRate, 0.99))).rounded(.up)) + 2
     }
 
     mutating func observe(_ event: DetectorEvent) {
@@ -49,29 +54,28 @@ struct DynatuneDetector: FailureDetector {
     }
 
     private mutating func note(_ ticks: Double?, to member: MemberID) {
-        if !links.contains(where: { $0.member == member }) { links.append(Link(member: member)) }
-        for index in links.indices where links[index].member == member {
-            links[index].losses.add(ticks == nil ? 1 : 0)
-            if let ticks { links[index].roundTrips.add(ticks) }
-            guard links[index].roundTrips.count >= Self.samplesMin else { return }
-            let (mean, deviation) = (
-                links[index].roundTrips.mean, links[index].roundTrips.deviation
-            )
-            let timeout = max(1, Int((mean + safetyFactor * deviation).rounded(.up)))
-            let count = Self.heartbeatsPerTimeout(lossRate: links[index].losses.mean)
-            // Add one tick, because members' ticks are not aligned.
-            links[index].tuned = (timeout + 1, max(1, timeout / count))
-        }
+        let index = links.firstIndex { $0.member == member } ?? links.count
+        if index == links.count { links.append(Link(member: member)) }
+        links[index].losses.add(ticks == nil ? 1 : 0)
+        guard let ticks else { return }
+        links[index].roundTrips.add(ticks)
+        let link = links[index]
+        guard link.roundTrips.count > Self.samplesMin else { return }
+        let estimate = link.roundTrips.mean + safetyFactor * link.roundTrips.deviation
+        let base = max(Self.ticksMin, Int(estimate.rounded()))
+        // Dynatune draws with each heartbeat, and a follower refuses votes until its own draw has expired.
+        let timeout = base + Int(random.next(below: UInt64(base)))
+        // A probe is lost in either direction, whereas Dynatune counts only the leader's heartbeats.
+        let count = Self.heartbeatsPerTimeout(lossRate: 1 - (1 - link.losses.mean).squareRoot())
+        links[index].tuned = (timeout, max(1, timeout / count))
     }
 
     func timeouts(while situation: Timeouts.Situation) -> Timeouts {
         var timeouts = fixed
-        for link in links {
-            guard let tuned = link.tuned else { continue }
-            timeouts.heartbeat = min(timeouts.heartbeat, tuned.heartbeat)
-            if situation == .following {
-                (timeouts.election, timeouts.jitter) = (tuned.election, tuned.election)
-            }
+        timeouts.heartbeat =
+            links.lazy.map { $0.tuned?.heartbeat ?? fixed.heartbeat }.min() ?? fixed.heartbeat
+        if situation == .following, let tuned = links.first?.tuned {
+            (timeouts.election, timeouts.jitter) = (tuned.election, 0)
         }
         return timeouts
     }

@@ -6,10 +6,6 @@ import Glibc
 import Raft
 
 /// Times out when the current heartbeat gap becomes improbable under a normal distribution fitted to recent gaps.
-///
-/// The paper's phi is `-log10` of the probability of a longer gap. A threshold on phi therefore equals a timeout of the
-/// mean gap plus a fixed number of standard deviations. The jitter of half a timeout is our addition, because the paper
-/// has no elections.
 struct PhiAccrualDetector: FailureDetector {
     private let fixed: Timeouts
     private let deviations: Double
@@ -21,18 +17,7 @@ struct PhiAccrualDetector: FailureDetector {
 
     init(_ configuration: Configuration, threshold: Double) {
         fixed = Timeouts(configuration)
-        deviations = Self.deviations(forPhi: threshold)
-    }
-
-    /// Returns the number of standard deviations above the mean at which a gap reaches `phi`.
-    static func deviations(forPhi phi: Double) -> Double {
-        var (low, high) = (0.0, 30.0)
-        for _ in 0..<50 {
-            let middle = (low + high) / 2
-            let probability = erfc(middle / 2.0.squareRoot()) / 2
-            if -log10(probability) < phi { low = middle } else { high = middle }
-        }
-        return high
+        deviations = Accrual.deviations(forPhi: threshold) { erfc($0 / 2.0.squareRoot()) / 2 }
     }
 
     mutating func observe(_ event: DetectorEvent) {
@@ -40,9 +25,8 @@ struct PhiAccrualDetector: FailureDetector {
     }
 
     func timeouts(while situation: Timeouts.Situation) -> Timeouts {
-        guard situation != .leading, gaps.count >= Self.samplesMin else { return fixed }
+        guard gaps.count >= Self.samplesMin else { return fixed }
         let timeout = gaps.mean + deviations * max(gaps.deviation, Self.deviationMin)
-        let ticks = Int(timeout.rounded(.up))
-        return Timeouts(election: ticks, jitter: ticks / 2, heartbeat: fixed.heartbeat)
+        return Accrual.timeouts(timeout, while: situation, fixed)
     }
 }

@@ -17,6 +17,8 @@ package struct Experiment: Sendable {
 
     /// Whether failover time is plotted against false elections.
     package var hasCurve = false
+    /// The detectors that are compared with all others.
+    var challengers: [String] = []
 
     /// The columns of trials.csv.
     var columns: [Column] {

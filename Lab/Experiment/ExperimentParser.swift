@@ -72,7 +72,7 @@ package struct ExperimentParser {
                 experiment.shownColumns.append(column)
             }
         case "curve":
-            guard rest.isEmpty else { throw LabError("\"curve\" takes no value") }
+            experiment.challengers = rest.map(String.init)
             experiment.hasCurve = true
         case "timeline":
             guard rest.count == 1 else {
@@ -198,6 +198,14 @@ package struct ExperimentParser {
             guard experiment.sweeps.contains("detector"),
                 series.allSatisfy({ $0.settings.warmup > .zero })
             else { throw LabError("\(file): \"curve\" needs \"sweep detector\" and a \"warmup\"") }
+            let swept = series.flatMap(\.labels).filter { $0.name == "detector" }.map {
+                $0.value.prefix { $0 != ":" }
+            }
+            if let unknown = experiment.challengers.first(where: { !swept.contains($0[...]) }) {
+                throw LabError(
+                    "\(file): \"curve\" takes detectors of the sweep without parameters, not \(unknown)"
+                )
+            }
         } else if experiment.shownColumns.isEmpty {
             experiment.shownColumns = defaultColumns
         }

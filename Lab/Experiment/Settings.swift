@@ -186,13 +186,15 @@ package struct Settings: Sendable, Equatable {
         guard detector == nil || detection == nil else {
             throw LabError("\"detector\" replaces \"detection\"; set only one of them")
         }
+        var supported = Conditions()
+        supported.loss = conditions.loss.map { Conditions.Loss(rate: $0.rate, burst: nil) }
         guard
             world != .processes
-                || (detector == nil && conditions == Conditions() && warmup == .zero)
+                || conditions == supported && (detector == nil || detector?.serverFlags != nil)
         else {
             throw LabError(
-                "world processes supports none of detector, warmup, "
-                    + Conditions.names.joined(separator: ", "))
+                "world processes supports only the detectors martlet and quorum, and of the conditions only loss "
+                    + "without bursts")
         }
         guard fault.kind != .replace || world == .server && members > 2 else {
             throw LabError(

@@ -68,6 +68,12 @@ class Member:
         """Runs a command in its network."""
         subprocess.run([*self.network.launcher(self.place), *command], check=True)
 
+    def lose_packets(self, members: list[Member]) -> None:
+        """Drops packets from other members at random."""
+        sources = ", ".join(one.host for one in members)
+        rule = f"ip saddr {{ {sources} }} numgen random mod 1000000 < {round(self.given.loss * 1e6)} drop"
+        self.run("nft", f"table ip lab {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}")
+
     def send(self, number: signal.Signals) -> None:
         if self.process:
             self.process.send_signal(number)
@@ -122,6 +128,14 @@ class Trial:
                 member.start(self.members)
             leader, term = self.await_leader()
             threads = self.clients()
+            if self.given.loss:
+                for member in self.members:
+                    member.lose_packets(self.members)
+            if self.given.warmup:
+                first = term
+                time.sleep(self.given.warmup)
+                leader, term = self.await_leader()
+                self.lines.append(f"spurious {term - first}")
             time.sleep(self.given.usual + self.dice.random() * self.given.heartbeat)
             others = [member for member in self.members if member is not leader]
             self.dice.shuffle(others)
@@ -362,8 +376,9 @@ def main() -> None:
     parser.add_argument("--ways", default="")
     parser.add_argument("--way", type=int, default=0, help="microseconds one way")
     parser.add_argument("--clients", type=int, required=True)
-    for seconds in ("lasts", "pace", "length", "heartbeat", "usual"):
+    for seconds in ("lasts", "pace", "length", "heartbeat", "usual", "warmup"):
         parser.add_argument(f"--{seconds}", type=float, default=0)
+    parser.add_argument("--loss", type=float, default=0, help="share of the packets between members")
     parser.add_argument("--flag", action="append", default=[], help="for the members")
     given = parser.parse_args()
     first, last = map(int, given.seeds.split(".."))

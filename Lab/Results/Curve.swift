@@ -55,8 +55,8 @@ struct CurvePoint {
     /// Trials in which no new leader was elected.
     let unfinished: Int
     let falseElectionsPerHour: Estimate
-    /// The heartbeat rate per follower.
-    let heartbeatsPerSecond: Double
+    /// The heartbeat rate per follower; nil in world `processes`.
+    let heartbeatsPerSecond: Double?
 
     /// The points of an experiment that has a curve, grouped by their conditions.
     static func groups(_ experiment: Experiment, _ trials: [[Trial]]) -> [[CurvePoint]] {
@@ -88,7 +88,8 @@ struct CurvePoint {
         falseElectionsPerHour = Estimate(
             rateOf: trials.map { Double($0[.spurious] ?? 0) }, hoursEach: seconds / 3600)
         let links = Double(trials.count * max(1, series.settings.members - 1))
-        heartbeatsPerSecond = values(.heartbeats).reduce(0, +) / links / seconds
+        heartbeatsPerSecond =
+            values(.heartbeats).isEmpty ? nil : values(.heartbeats).reduce(0, +) / links / seconds
     }
 
     private static func text(_ value: Double, digits: Int) -> String {
@@ -110,7 +111,7 @@ struct CurvePoint {
                 [
                     point.detector, cell(point.noticed, digits: 0), cell(point.led, digits: 0),
                     String(point.unfinished), cell(point.falseElectionsPerHour, digits: 1),
-                    text(point.heartbeatsPerSecond, digits: 0),
+                    point.heartbeatsPerSecond.map { text($0, digits: 0) } ?? "-",
                 ]
             }
     }
@@ -130,7 +131,10 @@ struct CurvePoint {
             }
             lines.append(
                 [point.conditions, point.detector] + values
-                    + [String(point.unfinished), text(point.heartbeatsPerSecond, digits: 1)])
+                    + [
+                        String(point.unfinished),
+                        point.heartbeatsPerSecond.map { text($0, digits: 1) } ?? "",
+                    ])
         }
         return lines.map { $0.joined(separator: ",") + "\n" }.joined()
     }

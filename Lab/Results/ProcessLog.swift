@@ -6,6 +6,7 @@ package struct ProcessLog {
     private struct Entry {
         var seed: UInt64
         var fault = 0
+        var spurious: Int?
         var elections: [(time: Int, terms: Int)] = []
         var clients = ClientLog()
         var isServed = false
@@ -26,6 +27,7 @@ package struct ProcessLog {
         switch (words.first, numbers.count) {
         case ("trial", 1): entries.append(Entry(seed: UInt64(numbers[0])))
         case ("fault", 1) where last >= 0: entries[last].fault = numbers[0]
+        case ("spurious", 1) where last >= 0: entries[last].spurious = numbers[0]
         case ("led", 2) where last >= 0:
             entries[last].elections.append((numbers[0], numbers[1]))
         case ("served", 1) where last >= 0: entries[last].isServed = numbers[0] == 1
@@ -44,6 +46,7 @@ package struct ProcessLog {
         let length = settings.length.microseconds
         return entries.map { entry in
             var trial = Trial(seed: entry.seed)
+            trial[.spurious] = entry.spurious
             trial[.led] = entry.elections.first.map { $0.time - entry.fault }
             trial[.settled] = entry.elections.last.map { $0.time - entry.fault } ?? 0
             trial[.terms] = entry.elections.last?.terms ?? 0

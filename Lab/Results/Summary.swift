@@ -17,7 +17,14 @@ package struct Summary: Sendable {
         self.trials = trials
         for column in experiment.shownColumns { add(column) }
         for group in CurvePoint.groups(experiment, trials) {
-            text += Self.table(CurvePoint.rows(group)) + "\n"
+            text += Self.table(CurvePoint.rows(group))
+            for family in experiment.challengers
+            where group.contains(where: { $0.family == family }) {
+                text +=
+                    CurveComparison(of: family, in: group, challengers: experiment.challengers).text
+                    + "\n"
+            }
+            text += "\n"
         }
         addOutcomes()
         addExpectations()

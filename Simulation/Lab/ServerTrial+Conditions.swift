@@ -9,7 +9,7 @@ import Raft
 extension ServerTrial {
     func beginConditions() {
         if settings.conditions.affectsNetwork {
-            world.network.model = NetworkModel(settings.conditions, seed: stallRandom.next())
+            world.network.model = NetworkModel(settings, seed: stallRandom.next())
         }
         world.network.onHeartbeat = { [unowned self] leader, follower in
             heartbeats += 1

@@ -99,10 +99,11 @@ final class Network {
         let bytes = RaftMessageFields(message, stamp: stamp).encoded()
         world.noteMessage(message, from, to, bytes.count)
         let packet = Packet.raft(bytes, number: world.trace.newestMessage)
-        transmit(packet, on: link, isOutbound: true)
+        let delivery = model?.delivery(of: message) ?? .configured
+        transmit(packet, on: link, isOutbound: true, as: delivery)
         if random.chance(perMillion: settings.duplicates) {
             world.faults.count(.messageDuplicated)
-            transmit(packet, on: link, isOutbound: true)
+            transmit(packet, on: link, isOutbound: true, as: delivery)
         }
     }
 
@@ -141,7 +142,10 @@ final class Network {
         world.schedule(after: latency(from: from, to: to), arrive)
     }
 
-    private func transmit(_ packet: Packet, on link: Link, isOutbound: Bool) {
+    private func transmit(
+        _ packet: Packet, on link: Link, isOutbound: Bool,
+        as delivery: NetworkModel.Delivery = .reliable
+    ) {
         let world = world
         let (from, to) =
             isOutbound ? (link.dialer, link.acceptor) : (link.acceptor, link.dialer)
@@ -157,11 +161,14 @@ final class Network {
             let now = Int(world.now.microseconds)
             guard
                 let delay = model?.delay(
-                    from: from, to: to, now: now, isReliable: link.channel != .log)
+                    from: from, to: to, now: now, as: delivery)
             else { return traceOutcome(of: packet, .lost, from, to) }
             latency += UInt64(delay)
         }
-        let arrival = arrival(of: packet, on: link, isOutbound, latency)
+        let arrival =
+            delivery == .datagram
+            ? world.now.after(microseconds: latency)
+            : arrival(of: packet, on: link, isOutbound, latency)
         link.inFlight += 1
         world.trace.mix(packet.bytes)
         world.schedule(

@@ -34,13 +34,12 @@ import Testing
 
     /// The delays of messages that are sent a millisecond apart.
     private func delays(_ text: String, count: Int = 200_000) throws -> [Int?] {
-        var model = NetworkModel(try experiment(text).series[0].settings.conditions, seed: 1)
+        var model = NetworkModel(try experiment(text).series[0].settings, seed: 1)
         return (0..<count).map { model.delay(from: 0, to: 1, now: $0 * 1000) }
     }
 
     @Test("phi accrual waits for the mean plus the normal quantile of its threshold")
     func phi() {
-        #expect(abs(PhiAccrualDetector.deviations(forPhi: 1) - 1.2816) < 0.001)
         var detector = PhiAccrualDetector(Self.configuration, threshold: 3)
         #expect(detector.timeouts(while: .following).election == 1000)
         for gap in 0..<20 { detector.observe(.leaderHeard(afterTicks: gap % 2 == 0 ? 90 : 110)) }
@@ -48,20 +47,68 @@ import Testing
         #expect(detector.timeouts(while: .following).election == 131)
     }
 
-    @Test("the tuner follows round trips and losses, and falls back when the leader changes")
-    func dynatune() {
-        var detector = DynatuneDetector(Self.configuration, safetyFactor: 2)
-        for probe in 0..<21 {
-            let ticks: Double? = probe == 0 ? nil : probe % 2 == 0 ? 40 : 60
-            detector.observe(.roundTrip(to: MemberID(2), ticks: ticks))
+    @Test(
+        "Akka adds its pause, has a floor on the deviation, and discards gaps beyond the threshold")
+    func akka() {
+        var detector = AkkaDetector(Self.configuration)
+        // Its logistic approximation reaches a phi of 8 at 5.23 deviations.
+        #expect(detector.timeouts(while: .following).election == 100 + 300 + 131)
+        for gap in Array(repeating: 100, count: 1000) + [453, 5000] {
+            detector.observe(.leaderHeard(afterTicks: gap))
         }
-        // 50 + 2 * 10 ticks; at a loss rate of 1 in 21, three heartbeats arrive with 99.9%.
-        #expect(
-            detector.timeouts(while: .following)
-                == Timeouts(election: 71, jitter: 71, heartbeat: 23))
+        #expect(detector.timeouts(while: .following).election == 100 + 300 + 53)
+    }
+
+    @Test("Cassandra waits for 8 ln 10 mean gaps, and discards gaps beyond two intervals")
+    func cassandra() {
+        var detector = CassandraDetector(Self.configuration, threshold: 8)
+        #expect(detector.timeouts(while: .following).election == 3685)
+        for gap in [50, 50, 201] { detector.observe(.leaderHeard(afterTicks: gap)) }
+        #expect(detector.timeouts(while: .following).election == 1843)
+    }
+
+    @Test(
+        "Dynatune tunes after 100 samples, draws with each heartbeat, and falls back when the leader changes"
+    )
+    func dynatune() {
+        #expect([0, 0.005, 0.05, 0.3].map(DynatuneDetector.heartbeatsPerTimeout) == [2, 3, 4, 6])
+        var detector = DynatuneDetector(Self.configuration, safetyFactor: 3)
+        let all = (0..<2000).map { probe in
+            detector.observe(.roundTrip(to: MemberID(2), ticks: probe % 2 == 0 ? 40 : 60))
+            return detector.timeouts(while: .following)
+        }
+        #expect(all[99] == Timeouts(Self.configuration))
+        #expect(Set(all[100...].map(\.election)) == Set(80..<160))
+        #expect(all[100...].allSatisfy { $0.heartbeat == $0.election / 2 && $0.jitter == 0 })
         #expect(detector.timeouts(while: .leading).election == 1000)
         detector.observe(.leaderChanged)
         #expect(detector.timeouts(while: .following) == Timeouts(Self.configuration))
+    }
+
+    @Test("under loss, heartbeats over UDP cause fewer false elections, and the comparison says so")
+    func comparison() throws {
+        let experiment = try experiment(
+            "loss 8%\nretransmit 400ms\nsweep detector quorum quorum/udp etcd:5s\nfault power leader\n"
+                + "warmup 30s\nlength 20s\ncurve quorum")
+        let points = CurvePoint.groups(experiment, trials(experiment, count: 20))[0]
+        #expect(points[1].falseElectionsPerHour.high < points[0].falseElectionsPerHour.low)
+        #expect(
+            CurveComparison(of: "quorum", in: points, challengers: ["quorum"]).lost == [
+                "quorum/udp", "etcd:5s",
+            ])
+        let udp = CurveComparison(of: "quorum/udp", in: points, challengers: ["quorum/udp"])
+        #expect(!udp.lost.contains("quorum"))
+    }
+
+    @Test("trials of another world are not merged")
+    func worlds() throws {
+        var server = TrialTable(try experiment("world server"), commit: "a")
+        server.add(Trial(seed: 1), series: 0)
+        var core = TrialTable(try experiment("world core"), commit: "a")
+        let error = #expect(throws: LabError.self) {
+            try core.read(server.text, file: "trials.csv")
+        }
+        #expect(error?.description.contains("world server, not core") == true)
     }
 
     @Test(
@@ -87,7 +134,7 @@ import Testing
         let points = CurvePoint.groups(experiment, trials(experiment, count: 10))[0]
         #expect(points[0].falseElectionsPerHour.low > points[1].falseElectionsPerHour.high)
         #expect(try #require(points[0].led).high < #require(points[1].led).low)
-        #expect(abs(points[1].heartbeatsPerSecond - 10) < 1)
+        #expect(abs(try #require(points[1].heartbeatsPerSecond) - 10) < 1)
     }
 
     @Test("a stall at the end of a trial does not count as a cluster that takes no writes")
@@ -127,7 +174,9 @@ import Testing
             ("detector fi", "not a detector"), ("detector phi:2s", "takes a number"),
             ("detector etcd:3", "takes a duration"), ("curve", "needs \"sweep detector\""),
             ("detector phi\ndetection 250ms", "only one"), ("loss 1% bursts=1s", "burst="),
-            ("world processes\nloss 1%", "supports none"),
+            ("world processes\nloss 1% burst=1s", "supports only"),
+            ("world processes\ndetector phi", "supports only"),
+            ("sweep detector phi etcd\nwarmup 1s\ncurve akka", "not akka"),
         ])
     func mistakes(text: String, words: String) {
         let error = #expect(throws: LabError.self) { try experiment(text) }
