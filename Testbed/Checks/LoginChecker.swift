@@ -7,49 +7,67 @@ import EtcdResponses
 import SimulationShared
 
 final class LoginChecker: Checker {
-    private let reporter: Reporter
+    private let journal: Journal
     private(set) var lastLogin = Moment.zero
-    /// The first refusal since the last login, and the number of refusals since then.
-    private var pending: (time: Moment, count: Int)?
     private(set) var lastRefusal = Moment.zero
+    /// The first refusal since a token was last accepted, and the number of refusals since then.
+    private var pending: (time: Moment, count: Int, client: Client)?
     private var isReported = false
 
-    init(_ reporter: Reporter) { self.reporter = reporter }
+    init(_ journal: Journal) { self.journal = journal }
 
-    var expectation: String? { pending.map { _ in "log in again" } }
+    var expectation: Expectation? {
+        pending.map { _ in Expectation(rule: .noNewLogin, action: "use a new token") }
+    }
 
-    func forget() { pending = nil }
+    func forget() { (pending, isReported) = (nil, false) }
 
     func observe(_ observation: Observation) {
         switch observation {
         case .response(let call, _) where call.method == .authenticate:
-            (lastLogin, pending, isReported) = (.now, nil, false)
+            lastLogin = .now
+            // A program that logs in for each request is never refused.
+            if pending == nil, journal.cause?.kind == .token { journal.pass(.noNewLogin) }
         case .response(let call, let message) where call.method == .watch:
-            let reason = DecodedWatchResponse(valid: message)?.cancelReason ?? ""
-            if reason.hasSuffix("invalid auth token") { refused(call) }
+            let response = DecodedWatchResponse(valid: message) ?? .empty
+            if response.cancelReason.hasSuffix("invalid auth token") { refused(call) }
+            if response.created, !response.canceled { accepted(call) }
         case .ended(let call, .status(let status)) where status.code == .unauthenticated:
             refused(call)
         default: break
         }
     }
 
+    func observe(_ execution: Execution, of call: Call) { accepted(call) }
+
     private func refused(_ call: Call) {
         lastRefusal = .now
         // Ignore a call that began before the last login, since it still carried the old token.
         guard call.began > lastLogin, !isReported else { return }
-        pending = (pending?.time ?? .now, (pending?.count ?? 0) + 1)
+        pending = (pending?.time ?? .now, (pending?.count ?? 0) + 1, call.client)
     }
 
-    func observe(_ execution: Execution, of call: Call) {}
+    private func accepted(_ call: Call) {
+        isReported = false
+        guard let pending, call.began > pending.time,
+            call.client.mayContinue(pending.client, from: pending.time)
+        else { return }
+        journal.pass(.noNewLogin)
+        self.pending = nil
+    }
 
     func evaluate() {
-        guard let pending, reporter.journal.isOverdue(since: pending.time) else { return }
-        reporter.report(
-            .noNewLogin,
-            [
-                "At \(pending.time.text) a member refused its token; the number of refusals reached \(pending.count).",
-                "It did not log in again within \(durationText(reporter.journal.grace)).",
-            ])
-        (self.pending, isReported) = (nil, true)
+        guard let pending, journal.isOverdue(since: pending.time) else { return }
+        self.pending = nil
+        let hasLoggedIn = lastLogin > pending.time
+        if hasLoggedIn, pending.count < 3, lastLogin > lastRefusal {
+            return journal.pass(.noNewLogin)
+        }
+        let evidence = [
+            "At \(pending.time.text) a member refused its token; the number of refusals reached \(pending.count).",
+            "It did not \(hasLoggedIn ? "use its new token" : "log in again") within \(journal.graceText).",
+        ]
+        journal.reportOmission(.noNewLogin, in: pending.client, evidence)
+        isReported = true
     }
 }

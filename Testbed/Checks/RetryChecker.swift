@@ -6,59 +6,83 @@ import SimulationShared
 
 final class RetryChecker: Checker {
     private struct Attempt {
-        let txn: TxnRequest
+        let call: Call
         let revision: Int64
-        let keys: [KeyBounds]
+        let keys: [Bytes]
+        /// Whether repeating the request could give another result.
+        let isConditional: Bool
         let time = Moment.now
     }
 
-    /// How long the next fault waits for a retry; a later retry is still checked within the grace period.
-    private static let retryWait = UInt64.seconds(3)
-
-    private let reporter: Reporter
+    private let journal: Journal
     private var lost: Attempt?
+    private var lastValue: Bytes?
 
-    init(_ reporter: Reporter) { self.reporter = reporter }
+    init(_ journal: Journal) { self.journal = journal }
 
-    var expectation: String? {
-        lost.flatMap { $0.time.age < Self.retryWait ? "handle a lost response" : nil }
+    var expectation: Expectation? {
+        lost?.isConditional == true
+            ? Expectation(rule: .writeRepeated, action: "handle a lost response") : nil
     }
 
     /// Records a committed write whose response was dropped.
     func dropped(_ execution: Execution, of call: Call) {
-        // Repeating a plain put or delete gives the same result, unless it returns the previous value.
-        guard let txn = call.txn, !txn.compare.isEmpty || txn.puts.contains(where: { $0.prevKV })
-        else { return }
-        let keys = execution.steps.filter { $0.request.isWrite }.compactMap { $0.request.bounds }
-        lost = Attempt(txn: txn, revision: execution.revision, keys: keys)
+        lost = Attempt(
+            call: call, revision: execution.revision,
+            keys: call.writtenKeys.filter(execution.wrote),
+            isConditional: call.isConditional)
     }
 
-    func forget() { lost = nil }
+    func forget() { (lost, lastValue) = (nil, nil) }
 
     func observe(_ observation: Observation) {}
 
     func observe(_ execution: Execution, of call: Call) {
-        guard let first = lost, let key = first.keys.first?.start else { return }
-        let reads = execution.steps.filter { !$0.request.isWrite }.compactMap { $0.request.bounds }
-        let hasRead = reads.contains { read in first.keys.contains { read.contains($0.start) } }
-        let isRetry = call.txn == first.txn
-        if isRetry || hasRead { lost = nil }
+        defer { lastValue = call.txn?.puts.first?.value ?? lastValue }
+        guard let first = lost, let key = first.keys.first,
+            call.client.mayContinue(first.call.client, from: first.time)
+        else { return }
+        let hasRead = first.keys.contains(where: execution.read)
+        let isRetry = call.txn == first.call.txn
+        let result: String
         // A transaction that reads the key when its condition fails is safe to retry.
-        guard isRetry, execution.wrote || !hasRead else { return }
-        let result =
-            execution.wrote
-            ? "It was committed again, at revision \(execution.revision)."
-            : "Its condition failed because of the first attempt."
-        reporter.report(
-            .writeRepeated,
-            [
-                "At \(first.time.text) its write to \(key.text) was committed at revision \(first.revision), "
-                    + "and the response was lost.",
-                "At \(call.began.text) it sent the same request without reading the key.", result,
-            ], isSuspicion: true)
+        if isRetry, first.isConditional, execution.wrote || !hasRead {
+            result =
+                "it sent the same request without reading the key. "
+                + (execution.wrote
+                    ? "It was committed again."
+                    : "Its condition failed because of the first attempt.")
+        } else if execution.wrote, let copy = duplicate(of: first, in: call) {
+            result = "it wrote the same value to \(copy.text), without reading the first key."
+        } else {
+            guard isRetry || hasRead || first.keys.contains(where: call.writtenKeys.contains) else {
+                return
+            }
+            lost = nil
+            return journal.pass(.writeRepeated)
+        }
+        lost = nil
+        let evidence = [
+            "At \(first.time.text) its write to \(key.text) was committed at revision \(first.revision), "
+                + "and the response was lost.",
+            "At \(call.began.text) \(result)",
+        ]
+        journal.report(.writeRepeated, in: call.client, evidence, isSuspicion: true)
+    }
+
+    /// The new key under which a call appends the lost write's value a second time, as to a queue.
+    private func duplicate(of first: Attempt, in call: Call) -> Bytes? {
+        guard let old = first.call.txn?.puts.first, let new = call.txn?.puts.first else {
+            return nil
+        }
+        return new.value == old.value && new.value != lastValue && new.key != old.key
+            && new.lease == 0
+            ? new.key : nil
     }
 
     func evaluate() {
-        if let lost, reporter.journal.isOverdue(since: lost.time) { self.lost = nil }
+        guard let lost, journal.isOverdue(since: lost.time) else { return }
+        if lost.isConditional { journal.pass(.writeRepeated) }
+        self.lost = nil
     }
 }

@@ -13,8 +13,30 @@ enum Rule: String, CaseIterable {
     case leaseNotReplaced = "lease-not-replaced"
     case writeWithoutLock = "write-without-lock"
     case writeRepeated = "write-repeated"
+    case rivalEvicted = "rival-evicted"
+    case lostUpdate = "lost-update"
+    case noProgress = "no-progress"
     case noNewLogin = "no-new-login"
     case clientExited = "client-exited"
+
+    /// A built-in scenario that exercises the rule.
+    var scenario: String? {
+        switch self {
+        case .watchNotResumed, .watchGap: "restart"
+        case .noListAfterCompaction: "compaction"
+        case .futureRevision: "restore"
+        case .staleWatch: "partition"
+        case .deadConnection: "blackhole"
+        case .renewalStopped: "keepalive"
+        case .deadLeaseUsed, .leaseNotReplaced: "lease"
+        case .writeWithoutLock, .rivalEvicted: "lock"
+        case .writeRepeated: "lost-response"
+        case .lostUpdate: "conflict"
+        case .noProgress: "quorum"
+        case .noNewLogin: "token"
+        case .clientExited: nil
+        }
+    }
 
     var consequence: String {
         switch self {
@@ -32,6 +54,9 @@ enum Rule: String, CaseIterable {
         case .writeWithoutLock: "Two clients can act as the holder and overwrite each other."
         case .writeRepeated:
             "The write takes effect twice, or the client believes that a successful write failed."
+        case .rivalEvicted: "The new holder loses its lock without knowing, so two clients hold it."
+        case .lostUpdate: "Another client's write is overwritten unnoticed."
+        case .noProgress: "The program runs, but its work has stopped."
         case .noNewLogin: "Every request fails until the client restarts."
         case .clientExited: "The program runs, but the work of that process has stopped."
         }
@@ -40,9 +65,9 @@ enum Rule: String, CaseIterable {
     var fix: String {
         switch self {
         case .watchNotResumed:
-            "Whenever a watch ends, watch again from the revision after the last one received."
+            "Whenever a watch ends, watch again from the next revision, or list first if that is compacted."
         case .watchGap:
-            "Resume from the revision after the last one received, or list again and watch from the list's revision."
+            "Start each watch at the revision after the last one received, or after that of the list."
         case .noListAfterCompaction:
             "After a compaction error, list the keys again and watch from the list's revision plus one."
         case .futureRevision:
@@ -54,11 +79,17 @@ enum Rule: String, CaseIterable {
         case .renewalStopped:
             "Renew each lease, and retry a failed renewal at once on a new stream."
         case .deadLeaseUsed, .leaseNotReplaced:
-            "When a renewal returns a TTL of 0, grant a new lease and write the keys again."
+            "When a renewal returns a TTL of 0, grant a new lease and write all of its keys again."
         case .writeWithoutLock:
             "Write in a transaction that compares the lock key's create revision (in Go, Mutex.IsOwner)."
         case .writeRepeated:
-            "After an error with an unknown outcome, read the key before deciding to retry."
+            "After an error with an unknown outcome, find out whether the write took effect, such as by an ID in it."
+        case .rivalEvicted:
+            "Release or refresh a lock in a transaction that compares its key's create revision."
+        case .lostUpdate:
+            "Write in a transaction that compares the key's mod revision, and read again if it fails."
+        case .noProgress:
+            "Retry after an error. If the program sends requests only rarely, raise --grace."
         case .noNewLogin: "On Unauthenticated, log in again and repeat the request."
         case .clientExited: "Handle the error in that process, or restart the process."
         }

@@ -27,8 +27,8 @@ final class Watch {
 
     init(_ request: WatchCreateRequest, id: Int64, revision: Int64, call: Call) {
         (self.call, self.id, headerRevision) = (call, id, revision)
-        bounds = KeyBounds(key: request.key.isEmpty ? [0] : request.key, rangeEnd: request.rangeEnd)
-        ignoresPuts = request.filters.contains(WatchCreateRequest.filterNoPut)
+        bounds = request.bounds
+        ignoresPuts = request.ignoresPuts
         start = request.startRevision > 0 ? request.startRevision : revision + 1
         delivered = start - 1
     }
@@ -51,4 +51,9 @@ final class Watch {
         case .failed(let reason): return "\(prefix); at \(end.time.text) \(reason)."
         }
     }
+}
+
+extension WatchCreateRequest {
+    var bounds: KeyBounds { KeyBounds(key: key.isEmpty ? [0] : key, rangeEnd: rangeEnd) }
+    var ignoresPuts: Bool { filters.contains(Self.filterNoPut) }
 }

@@ -13,51 +13,135 @@ final class WatchChecker: Checker {
         let revision: Int64
         /// The watch that is expected to deliver the change.
         let watch: Watch
-        let time = Moment.now
+        let fault: Fault?
+        /// What the program knew, if the change was made in a window.
+        let view: WatchWindows.View?
+        /// Other processes that watch the key for themselves, and so cannot make up for this watch.
+        var siblings: [Client] = []
+        var time = Moment.now
+
+        func concerns(_ client: Client) -> Bool {
+            !siblings.contains { $0 === client } || !watch.call.client.isAlive
+        }
 
         var text: String {
             "At \(time.text) the testbed changed \(key.text), at revision \(revision)."
         }
     }
 
-    /// A client that reads a changed key this many times is assumed to have switched to polling.
-    private static let pollsMin = 3
+    /// Bounds the cost of each message; older watches are kept only if a change concerns them.
+    private static let watchesMax = 200
 
-    private let reporter: Reporter
+    private let journal: Journal
     /// The live watches and those that ended since the last fault began, oldest first.
     private var watches: [Watch] = []
     /// By stream, the create requests without a response.
     private var requests: [ObjectIdentifier: [WatchCreateRequest]] = [:]
-    /// The keys that were read since the last fault began.
-    private var reads: [KeyBounds: (revision: Int64, count: Int)] = [:]
+    /// The latest reads of each range since the last fault began.
+    private var reads: [KeyBounds: [(revision: Int64, client: Client, time: Moment)]] = [:]
     private var changes: [Change] = []
     private var isAfterRestore = false
+    private var windows = WatchWindows()
+    /// Changes that were made in a window, by the keys that the program is about to watch.
+    private var early: [KeyBounds: (time: Moment, change: (Watch) -> Change)] = [:]
 
-    init(_ reporter: Reporter) { self.reporter = reporter }
+    init(_ journal: Journal) { self.journal = journal }
 
     /// The watches that would see a change that the testbed makes.
     var live: [Watch] { watches.filter { $0.end == nil && !$0.ignoresPuts } }
 
-    var expectation: String? { changes.first.map { "learn of a change to \($0.key.text)" } }
+    var expectation: Expectation? {
+        changes.first.map {
+            Expectation(
+                rule: Self.rule(testedBy: $0), action: "learn of a change to \($0.key.text)")
+        }
+    }
+
+    private static func rule(testedBy change: Change) -> Rule {
+        switch change.fault?.kind {
+        case .compact: .noListAfterCompaction
+        case .restore: .futureRevision
+        case .race: .watchGap
+        default: change.watch.end == nil ? .noProgress : .watchNotResumed
+        }
+    }
 
     func expect(_ key: Bytes, at revision: Int64, for watch: Watch) {
-        changes.append(Change(key: key, revision: revision, watch: watch))
+        let siblings = watches.filter { $0.bounds.contains(key) }.map { $0.call.client }
+        changes.append(
+            Change(
+                key: key, revision: revision, watch: watch, fault: journal.cause, view: nil,
+                siblings: siblings.filter { $0 !== watch.call.client }))
     }
 
     /// Forgets what the client has seen, because revision numbers are reused after a restore.
     func revisionsRolledBack() {
         (reads, changes, isAfterRestore) = ([:], [], true)
+        (windows, early) = (WatchWindows(), [:])
         for watch in watches { watch.delivered = 0 }
     }
 
-    func forget() { (watches, reads, changes) = ([], [:], []) }
+    func forget() { (watches, reads, changes, windows, early) = ([], [:], [], WatchWindows(), [:]) }
+
+    // MARK: windows
+
+    /// Whether a change that was made in a window has yet to be judged.
+    var isRacing: Bool { !early.isEmpty || changes.contains { $0.view != nil } }
+
+    /// The keys for which a call may leave a window; nil if the call does not continue a list or a watch.
+    func window(before call: Call, since began: Moment) -> WatchWindows.Window? {
+        // The program may take its start revision from another request than the list.
+        var (wanted, start) = (windows.takeList(before: call), Int64(0))
+        if call.method == .watch, case .create(let request) = WatchRequest(valid: call.request) {
+            (wanted, start) = (request.ignoresPuts ? nil : request.bounds, request.startRevision)
+        } else if call.method == .range, let read = call.txn?.success.first?.bounds,
+            live.contains(where: { $0.bounds == read && $0.created > began })
+        {
+            return .closed(read)
+        }
+        guard let wanted, early[wanted] == nil, !isWatched(wanted, by: call.client),
+            !changes.contains(where: { wanted.contains($0.key) && !isLearned($0) }),
+            let view = windows.view(of: wanted, for: call.client),
+            view.isList || view.time.age < journal.grace
+        else { return nil }
+        return start > 0 && start - 1 <= view.revision ? .closed(wanted) : .open(wanted, view)
+    }
+
+    private func isWatched(_ bounds: KeyBounds, by client: Client) -> Bool {
+        live.contains {
+            $0.bounds == bounds && client.mayContinue($0.call.client, from: $0.created)
+        }
+    }
+
+    func expectOfNextWatch(
+        _ key: Bytes, at revision: Int64, in bounds: KeyBounds, after view: WatchWindows.View,
+        _ fault: Fault
+    ) {
+        let time = Moment.now
+        early[bounds] = (
+            time,
+            {
+                Change(
+                    key: key, revision: revision, watch: $0, fault: fault, view: view,
+                    time: time)
+            }
+        )
+    }
 
     // MARK: observing
 
     func observe(_ observation: Observation) {
         let call = observation.call
         guard call.method == .watch else { return }
-        let streamWatches = watches.lazy.filter { $0.call === call && $0.end == nil }
+        let streamWatches = watches.filter { $0.call === call && $0.end == nil }
+        defer {
+            for watch in streamWatches where watch.end != nil && !watch.ignoresPuts {
+                let view = WatchWindows.View(
+                    bounds: watch.bounds, revision: watch.delivered, client: call.client,
+                    isList: false)
+                windows.record(view)
+            }
+        }
         switch observation {
         case .request(_, let message):
             switch WatchRequest(valid: message) {
@@ -84,6 +168,16 @@ final class WatchChecker: Checker {
             let watch = Watch(
                 request, id: response.watchID, revision: response.revision, call: call)
             watches.append(watch)
+            if watches.count.isMultiple(of: Self.watchesMax), !journal.isChangingKeys {
+                let needed = watches.dropLast(Self.watchesMax).filter { old in
+                    changes.contains { old.bounds.contains($0.key) }
+                }
+                watches = needed + watches.suffix(Self.watchesMax)
+            }
+            if !watch.ignoresPuts { journal.test.features.insert(.watches) }
+            if let made = early.removeValue(forKey: watch.bounds) {
+                changes.append(made.change(watch))
+            }
             if response.canceled { watch.finish(.failed("the member refused it")) }
             return
         }
@@ -101,32 +195,33 @@ final class WatchChecker: Checker {
     }
 
     func observe(_ execution: Execution, of call: Call) {
-        guard reporter.journal.isFaultActive || !changes.isEmpty else { return }
         for case (.range(let request), .range(let response)) in execution.steps
         where !request.countOnly {
             var bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)
+            let revision = request.revision > 0 ? request.revision : execution.revision
+            windows.record(
+                WatchWindows.View(
+                    bounds: bounds, revision: revision, client: call.client, isList: true))
             let isInOrder = request.sortTarget == .key && request.sortOrder != .descend
             if response.more, isInOrder, let last = response.kvs.last {
                 bounds = KeyBounds(start: request.key, end: .before(Bytes(last.key.array + [0])))
             }
-            let revision = request.revision > 0 ? request.revision : execution.revision
-            let known = reads[bounds] ?? (0, 0)
-            reads[bounds] = (max(known.revision, revision), known.count + 1)
+            reads[bounds] = reads[bounds, default: []].suffix(100) + [(revision, call.client, .now)]
         }
     }
 
     // MARK: evaluating
 
-    private func readCount(_ change: Change) -> Int {
-        reads.filter { $0.key.contains(change.key) && $0.value.revision >= change.revision }
-            .reduce(0) { $0 + $1.value.count }
+    private func readTimes(of change: Change) -> [Moment] {
+        reads.filter { $0.key.contains(change.key) }.values.joined()
+            .filter { $0.revision >= change.revision && change.concerns($0.client) }.map { $0.time }
     }
 
     private func isLearned(_ change: Change) -> Bool {
-        readCount(change) > 0
+        !readTimes(of: change).isEmpty
             || watches.contains {
                 $0.bounds.contains(change.key) && $0.start <= change.revision
-                    && change.revision <= $0.delivered
+                    && change.revision <= $0.delivered && change.concerns($0.call.client)
             }
     }
 
@@ -137,6 +232,7 @@ final class WatchChecker: Checker {
             + watches.filter {
                 $0.created > first.created && $0.bounds.contains(change.key)
                     && (first.isBroken || $0.bounds == first.bounds)
+                    && change.concerns($0.call.client)
             }
     }
 
@@ -144,7 +240,7 @@ final class WatchChecker: Checker {
     private func waitsForLostRevision(_ watch: Watch) -> Bool {
         guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
         let seen =
-            reads.values.map { $0.revision }
+            reads.values.joined().map { $0.revision }
             + watches.filter { !$0.startsInFuture }.map { $0.delivered }
         return watch.delivered < watch.start && seen.allSatisfy { $0 < watch.start - 1 }
     }
@@ -152,61 +248,99 @@ final class WatchChecker: Checker {
     /// Whether the client has learned of the change, and will also learn of the next one.
     private func hasRecovered(from change: Change) -> Bool {
         guard isLearned(change) else { return false }
-        // A watch of one key often waits for just one change, which a read may show as well.
-        guard change.watch.bounds.end != .single, readCount(change) < Self.pollsMin else {
+        // A program that keeps reading the key has switched to polling.
+        let times = readTimes(of: change)
+        if let time = times.max(), time.since(change.time) > journal.grace / 2,
+            !journal.wasDisturbed(since: time),
+            times.count > 2
+        {
+            return true
+        }
+        // A candidate watches the holder's key only until a read shows that the lock is free.
+        if journal.test.isLock(change.watch.bounds) {
             return true
         }
         return lineage(change).last.map { !$0.isBroken && !waitsForLostRevision($0) } ?? true
     }
 
     func evaluate() {
-        changes.removeAll { change in
-            if hasRecovered(from: change) { return true }
-            guard reporter.journal.isOverdue(since: change.time) else { return false }
+        early = early.filter { $0.value.time.age < journal.grace }
+        changes = changes.filter { change in
+            if hasRecovered(from: change) {
+                let rules: [Rule] = change.watch.isBroken ? [.watchNotResumed, .watchGap] : []
+                for rule in rules + [Self.rule(testedBy: change)] {
+                    journal.pass(rule, under: change.fault)
+                }
+                return false
+            }
+            guard journal.isOverdue(since: change.time) else { return true }
             diagnose(change)
-            return true
+            return false
         }
-        guard changes.isEmpty, !reporter.journal.isFaultActive else { return }
+        guard changes.isEmpty, early.isEmpty, !journal.isFaultActive, !journal.isChangingKeys else {
+            return
+        }
         watches.removeAll { $0.end != nil }
         (reads, isAfterRestore) = ([:], false)
     }
 
     private func diagnose(_ change: Change) {
-        let all = lineage(change)
-        let (first, grace) = (change.watch, durationText(reporter.journal.grace))
-        let begin = [first.text, change.text]
-        let unread = "It did not read the key within \(grace)."
+        let (all, first) = (lineage(change), change.watch)
+        let last = all.last ?? first
+        let begin = [change.view?.text ?? first.text, change.text]
+        let unread = "It did not read the key within \(journal.graceText)."
+        func report(_ rule: Rule, _ evidence: [String]) {
+            // A read of one key may have nothing to do with a watch of many.
+            journal.report(
+                rule, in: last.call.client, begin + evidence,
+                isSuspicion: change.view?.bounds.covers(first.bounds) == false, under: change.fault)
+        }
         if !isLearned(change), let next = all.first(where: { $0.start > change.revision }) {
             if next.startsInFuture {
                 let behind = "The cluster was then only at revision \(next.headerRevision)."
-                reporter.report(.futureRevision, begin + [next.text, behind, unread])
+                report(.futureRevision, [next.text, behind, unread])
             } else if let refused = all.first(where: { $0.end?.cause == .compacted }) {
-                reporter.report(.noListAfterCompaction, begin + [refused.text, next.text, unread])
+                report(.noListAfterCompaction, [refused.text, next.text, unread])
             } else {
-                reporter.report(.watchGap, begin + [next.text, unread])
+                report(.watchGap, [next.text, unread])
             }
-        } else if let last = all.last, waitsForLostRevision(last) {
+        } else if waitsForLostRevision(last) {
             let end =
                 "It read the key, but kept that watch, although the cluster was at revision \(last.headerRevision)."
-            reporter.report(.futureRevision, begin + [last.text, end])
-        } else if let last = all.last, last.isBroken {
-            var end = ["After \(grace) with a healthy cluster, it had no watch of the key."]
+            report(.futureRevision, [last.text, end])
+        } else if last.isBroken || last.end != nil && last.bounds.end != .single {
+            var end = [
+                "After \(journal.graceText) with a healthy cluster, it had no watch of the key."
+            ]
+            if let time = readTimes(of: change).max() {
+                end.append(
+                    "It did read the key at \(time.text); if it is only slow, raise --grace.")
+            }
             // The client may have canceled the watch while disconnected, so a move to other keys is only a suspicion.
             let known = Set(watches.filter { $0.created <= change.time }.map { $0.bounds })
             let other = watches.first { !known.contains($0.bounds) }
             if let other {
                 end.append("It may have finished with it, and moved on to \(other.bounds.text).")
             }
-            reporter.report(
-                .watchNotResumed, begin + (last === first ? [] : [last.text]) + end,
-                isSuspicion: other != nil)
+            journal.reportOmission(
+                .watchNotResumed, in: last.call.client,
+                begin + (last === first ? [] : [last.text]) + end,
+                isSuspicion: other != nil || !last.isBroken
+                    || last.bounds.end == .single && isLearned(change))
+        } else {
+            journal.leaveUndecided(
+                Self.rule(testedBy: change), "no watch delivered the change to \(change.key.text)")
         }
     }
 
-    /// Returns a live watch on `connection` that has not delivered an expected change, with the evidence.
-    func stuckWatch(on connection: Connection) -> (watch: Watch, evidence: [String])? {
-        changes.first {
-            $0.watch.call.connection === connection && $0.watch.end == nil && !isLearned($0)
-        }.map { ($0.watch, [$0.watch.text, $0.text]) }
+    /// For each change that the program has not learned of, the newest watch that should deliver it, with evidence.
+    var stuckWatches: [(watch: Watch, evidence: [String])] {
+        changes.filter { !isLearned($0) }.map { change in
+            let watch = lineage(change).last ?? change.watch
+            return (
+                watch,
+                [change.watch.text, change.text] + (watch === change.watch ? [] : [watch.text])
+            )
+        }
     }
 }

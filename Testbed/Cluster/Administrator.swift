@@ -17,8 +17,8 @@ final class Administrator {
     private let members: [Member]
     private var hasAuthentication = false
     private var token = ""
-    /// The keys that `touch` has created.
-    private var created: Set<Bytes> = []
+    /// The keys that the testbed has created.
+    private(set) var created: Set<Bytes> = []
 
     init(_ members: [Member]) { self.members = members }
 
@@ -50,25 +50,36 @@ final class Administrator {
                 ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
             }
             let found: DecodedRangeResponse = try await call(.range, list)
-            let exists = !found.kvs.isEmpty
-            let named = Bytes(bounds.start.array + "testbed".utf8)
-            let key = found.kvs.first?.key ?? (bounds.contains(named) ? named : bounds.start)
+            guard let key = found.kvs.first?.key else {
+                let named = Bytes(bounds.start.array + "testbed".utf8)
+                let key = bounds.contains(named) ? named : bounds.start
+                if let revision = try await create(key) { return (key, revision) }
+                continue
+            }
             let put = PutRequest.with {
-                ($0.key, $0.value) = (key, exists ? "" : Self.value)
-                ($0.ignoreValue, $0.ignoreLease) = (exists, exists)
+                ($0.key, $0.ignoreValue, $0.ignoreLease) = (key, true, true)
             }
-            let unchanged = Compare.with {
-                ($0.key, $0.target, $0.operand) = (key, .create, .createRevision(0))
-                $0.result = exists ? .greater : .equal
-            }
-            let txn = TxnRequest.with { ($0.compare, $0.success) = ([unchanged], [.put(put)]) }
-            let response: DecodedTxnResponse = try await call(.txn, txn)
-            if !exists { created.insert(key) }
-            if response.succeeded { return (key, response.revision) }
+            if let revision = try await self.put(put, ifExists: true) { return (key, revision) }
         }
     }
 
-    /// Deletes the keys that `touch` has created, unless the program has written them since.
+    /// Creates a key until `deleteCreatedKeys` is called, and returns the revision; nil if the key exists.
+    func create(_ key: Bytes) async throws -> Int64? {
+        defer { created.insert(key) }
+        return try await put(.with { ($0.key, $0.value) = (key, Self.value) }, ifExists: false)
+    }
+
+    private func put(_ put: PutRequest, ifExists: Bool) async throws -> Int64? {
+        let condition = Compare.with {
+            ($0.key, $0.target, $0.operand) = (put.key, .create, .createRevision(0))
+            $0.result = ifExists ? .greater : .equal
+        }
+        let txn = TxnRequest.with { ($0.compare, $0.success) = ([condition], [.put(put)]) }
+        let response: DecodedTxnResponse = try await call(.txn, txn)
+        return response.succeeded ? response.revision : nil
+    }
+
+    /// Deletes the keys that the testbed has created, unless the program has written them since.
     func deleteCreatedKeys() async throws {
         while let key = created.popFirst() {
             let isOwn = Compare.with {
@@ -95,7 +106,11 @@ final class Administrator {
     func compact(to revision: Int64) async throws {
         let request = CompactionRequest.with { ($0.revision, $0.physical) = (revision, true) }
         try await call(.compact, request, tolerating: .outOfRange)
-        // A linearizable read makes each member apply the compaction; a lagging one would still serve old revisions.
+        await awaitReplication()
+    }
+
+    /// Makes each available member apply the writes so far, so that a new watch there begins after them.
+    func awaitReplication() async {
         for member in members where member.isAvailable { _ = await serves(member) }
     }
 

@@ -1,10 +1,6 @@
 // ControlAPI.swift: the HTTP API through which a test asks for faults and reads the findings.
 // Belongs here: its routes. Never here: the syntax of a fault (Scenario.swift).
-//
-//   POST /faults     the body is a fault, such as `kill last 2s`
-//   GET /faults/ID   responds when that fault is over and the clients have been checked
-//   GET /report      the report so far
-//   POST /forget     a test has ended, so its watches, leases and locks are no longer checked
+// Source: Documentation/clients/TestSuites.md, "HTTP API".
 
 import Formatting
 import NIOCore
@@ -57,22 +53,60 @@ final class ControlAPI {
         do {
             switch (method, parts.first, parts.count) {
             case ("POST", "faults", 1): return ("200 OK", try await add(body))
-            case ("GET", "faults", 2):
-                guard let id = Int(parts[1]), id > 0, id <= injector.faults.count else { break }
+            case ("GET", "faults", 2), ("DELETE", "faults", 2):
+                guard let id = Int(parts[1]), id > 0, id <= injector.faults.count else {
+                    return ("404 Not Found", #"{"error":"there is no such fault"}"#)
+                }
                 let fault = injector.faults[id - 1]
-                try await wait { fault.state == .finished }
+                if method == "GET" { try await awaitEnd(of: fault) } else { try remove(fault) }
                 return ("200 OK", report().json(of: fault))
             case ("GET", "report", 1): return ("200 OK", report().json)
+            case ("POST", "verdict", 1): return ("200 OK", try await verdict(body))
             case ("POST", "forget", 1):
-                injector.proxy.abandonChecks()
+                injector.endTest()
                 return ("200 OK", "{}")
             default: break
             }
         } catch {
             return ("400 Bad Request", "{\"error\":\(JSONText.quoted("\(error)"))}")
         }
-        let routes = "use POST /faults, GET /faults/ID, GET /report or POST /forget"
+        let routes =
+            "use POST /faults, GET or DELETE /faults/ID, POST /verdict, GET /report or POST /forget"
         return ("404 Not Found", "{\"error\":\"\(routes)\"}")
+    }
+
+    private func awaitEnd(of fault: Fault) async throws {
+        let limit = 4 * injector.journal.grace
+        guard try await wait(atMost: limit, until: { fault.state != .waiting }) else { return }
+        try await wait { fault.state == .finished || fault.isStanding }
+        guard fault.kind.isBackground else { return }
+        try await wait(atMost: injector.journal.grace) {
+            fault.proof != nil || fault.state == .finished
+        }
+        try await wait { injector.isSettled }
+    }
+
+    private func remove(_ fault: Fault) throws {
+        guard fault !== injector.active else {
+            throw TestbedError(
+                "a running \(fault.kind.rawValue) cannot be removed: limit it with `last`")
+        }
+        injector.end(fault)
+    }
+
+    /// Waits until the current test is judged, ends it, and returns its report.
+    private func verdict(_ name: [UInt8]) async throws -> String {
+        let test = injector.journal.test
+        test.name =
+            name.isEmpty
+            ? nil : printable(String(decoding: name.prefix(Self.bodyBytesMax), as: UTF8.self))
+        test.hasVerdict = true
+        injector.idleSince = .now
+        try await wait { test.faults.isEmpty || injector.isDone(requiredWait: 0) }
+        for fault in test.faults { injector.end(fault) }
+        if test === injector.journal.test { injector.endTest() }
+        try await injector.cluster.admin.deleteCreatedKeys()
+        return report().only(test).json
     }
 
     private func add(_ body: [UInt8]) async throws -> String {
@@ -91,7 +125,9 @@ final class ControlAPI {
         if fault.count == 0, fault.wait == 0 {
             try await wait {
                 fault.state == .finished || fault.proof != nil
-                    || fault.state == .active && (injector.interception != nil || fault.isInEffect)
+                    || fault.state == .active
+                        && (fault === injector.active && injector.interception != nil
+                            || fault.isInEffect)
             }
         }
         return report().json(of: fault)

@@ -1,4 +1,4 @@
-// Options.swift: the command line of `martlet-testbed run`.
+// Options.swift: the command line of `martlet-testbed run` and `serve`.
 // Belongs here: flags, their defaults and the help text. Never here: what a run does (Run.swift).
 
 import Glibc
@@ -9,23 +9,26 @@ import SimulationShared
 struct Options {
     static let usage = """
         Usage: martlet-testbed run [FLAGS] -- PROGRAM [ARGUMENT...]
+               martlet-testbed serve [FLAGS]
                martlet-testbed scenarios [NAME]
 
         Starts a three-member cluster on loopback, runs PROGRAM with the members' URLs in ETCD_ENDPOINTS, injects
-        faults, and reports the program's mistakes. `scenarios` lists the built-in scenarios, or prints one.
+        faults, and reports the program's mistakes. `serve` prints the variables as one line of JSON instead, and
+        runs until its standard input closes. `scenarios` lists the built-in scenarios, or prints one.
 
-          --scenario NAME|FILE  The faults to inject (default: mixed).
+          --scenario NAME|FILE  The faults to inject (default: mixed; for `serve`, none).
           --seed NUMBER         Fixes the faults and their triggers, but not the program's timing (default: random).
           --stop                Stop the program when the faults are over. Use it for programs that do not exit.
           --warmup TIME         Start no fault before the program has run this long (default: 0s).
           --grace TIME          How long a client may take to recover (default: the scenario's, usually 15s).
-          --strict              Fail on suspicions too.
+          --strict              Count suspicions as findings.
+          --tls                 Serve TLS, and require the client certificate that ETCDCTL_CERT names.
           --ignore RULE,...     Do not report these rules.
           --out DIRECTORY       Write report.json, junit.xml, timeline.html and the members' logs there.
           --port PORT           Serve clients on PORT and the next two ports (default: free ports).
           --server PROGRAM      The server to run, such as etcd, to confirm a finding (default: martlet).
 
-        Exit status: 0 passed, 1 findings, 2 the testbed could not run, 3 a fault did not hit, 4 the program failed.
+        Exit status: 0 passed, 1 findings, 2 the testbed could not run, 3 not tested, 4 the program failed.
         """
 
     var scenarioName = "mixed"
@@ -34,22 +37,25 @@ struct Options {
     var warmup: UInt64 = 0
     var grace: UInt64?
     var isStrict = false
+    var usesTLS = false
     var ignoredRules: Set<Rule> = []
     var outputDirectory: String?
     var firstPort = 0
     var server = Self.defaultServer
+    /// Empty for `serve`.
     private(set) var program: [String] = []
     /// The flags as they were given, without the seed.
     private var flags: [String] = []
 
-    init(_ arguments: ArraySlice<String>) throws {
+    init(_ arguments: ArraySlice<String>, hasProgram: Bool = true) throws {
+        if !hasProgram { scenarioName = "none" }
         var rest = arguments
         while rest.first?.hasPrefix("-") == true, let word = rest.popFirst(), word != "--" {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             switch word {
-            case "--stop", "--strict":
-                if word == "--stop" { stopsProgram = true } else { isStrict = true }
-                flags.append(word)
+            case "--stop" where hasProgram: (stopsProgram, flags) = (true, flags + [word])
+            case "--strict": (isStrict, flags) = (true, flags + [word])
+            case "--tls": (usesTLS, flags) = (true, flags + [word])
             default:
                 let flag = String(parts[0])
                 let value = parts.count == 2 ? String(parts[1]) : rest.popFirst() ?? ""
@@ -58,8 +64,9 @@ struct Options {
             }
         }
         program = Array(rest)
-        guard !program.isEmpty else {
-            throw TestbedError("no program to run: martlet-testbed run [FLAGS] -- PROGRAM")
+        guard program.isEmpty != hasProgram else {
+            let problem = hasProgram ? "no program to run" : "`serve` takes no program"
+            throw TestbedError("\(problem): martlet-testbed run [FLAGS] -- PROGRAM")
         }
     }
 
@@ -105,7 +112,8 @@ struct Options {
     /// The shell command that repeats the run.
     var command: String {
         let words =
-            [ProcessArguments.program, "run", "--seed", "\(seed)"] + flags + ["--"] + program
+            [ProcessArguments.program, program.isEmpty ? "serve" : "run", "--seed", "\(seed)"]
+            + flags + (program.isEmpty ? [] : ["--"] + program)
         return words.map { word in
             let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "-_./:=,+@".contains($0) }
             let quoted = "'\(word.replacing("'", with: #"'\''"#))'"

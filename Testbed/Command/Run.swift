@@ -2,6 +2,7 @@
 // Belongs here: the order of the steps, and running the program under test. Never here: faults (Injector.swift).
 
 import CTestbed
+import Formatting
 import Glibc
 import Lab
 import Machine
@@ -18,21 +19,22 @@ private nonisolated func noteSignal(_ number: Int32) {
 final class Run {
     /// How long the program has to exit after SIGTERM.
     private static let exitTime = UInt64.seconds(5)
-    /// The minimum wait for a trigger, if the run does not depend on its fault.
-    private static let optionalTriggerTime = UInt64.seconds(10)
     /// The minimum wait for a trigger, if the run fails without its fault; a loaded host can delay a correct program.
     private static let requiredTriggerTime = UInt64.seconds(60)
+    private static let proxyExceptions = ["no_proxy", "NO_PROXY", "no_grpc_proxy"]
     private static let logNames = ["n1.log", "n2.log", "n3.log"]
 
     private let options: Options
     private let scenario: Scenario
     private let journal: Journal
     private let proxy: Proxy
+    private var isInputClosed = false
 
     init(_ options: Options) throws {
         try Self.prepareOutput(options)
         (self.options, scenario) = (options, try options.loadScenario())
-        journal = Journal(grace: scenario.grace, ignoring: options.ignoredRules)
+        journal = Journal(
+            grace: scenario.grace, ignoring: options.ignoredRules, isService: options.stopsProgram)
         proxy = Proxy(journal)
     }
 
@@ -55,7 +57,7 @@ final class Run {
             }
         }
         let (verdict, signal) = (try result.get().verdict, receivedSignal.load(ordering: .relaxed))
-        return signal == 0 ? verdict.rawValue : 128 + signal
+        return signal == 0 ? verdict.exitStatus : 128 + signal
     }
 
     /// Overwrites the output of an earlier run, which could be mistaken for this run's result if this run aborts.
@@ -66,7 +68,7 @@ final class Run {
         }
         guard mkdir(directory, 0o777) == 0 || errno == EEXIST, access("\(directory)/.", W_OK) == 0
         else { throw TestbedError("cannot write to \(directory)", code: errno) }
-        var report = Report(options: options, journal: Journal(grace: 0), faults: [])
+        var report = Report(options: options, journal: Journal(grace: 0), tests: [])
         report.interruption = "the testbed did not finish"
         try report.write(to: directory)
         for name in logNames { try System.write("", toFile: "\(directory)/\(name)") }
@@ -78,35 +80,39 @@ final class Run {
         }
         let cluster = try Cluster(
             server: options.server, firstPort: options.firstPort, in: workspace)
+        let certificates = options.usesTLS ? try Certificates(in: workspace) : nil
+        proxy.tls = try certificates?.terminator(reportingTo: journal)
+        for member in cluster.members where options.usesTLS { member.clientPort.scheme = "https" }
         try await cluster.bootstrap()
         if scenario.hasAuthentication { try await cluster.admin.enableAuthentication() }
         let injector = Injector(scenario, seed: options.seed, cluster, proxy, journal)
         for member in cluster.members { try await proxy.listen(for: member) }
         let api = try await ControlAPI(injector, hasAuthentication: scenario.hasAuthentication) {
-            Report(options: self.options, journal: self.journal, faults: injector.faults)
+            self.report
         }
-        var variables = environment(cluster, api)
-        variables[Workspace.marker] = workspace.path
+        let variables = environment(cluster, api).merging(certificates?.variables ?? [:]) { $1 }
         injector.isWarmingUp = options.warmup > 0
         let began = Moment.now
-        let program = try await ChildProcess(options.program, environment: variables)
+        let program = try await startProgram(with: variables, in: workspace)
         journal.note("the program starts")
         try await wait {
             try cluster.check()
             if let failure = injector.failure { throw failure }
             if injector.isWarmingUp, began.age > options.warmup { injector.isWarmingUp = false }
-            proxy.evaluate()
-            return program.status != nil || receivedSignal.load(ordering: .relaxed) != 0
-                || options.stopsProgram && isDone(injector)
+            proxy.program.evaluate()
+            return program?.status != nil || isInputClosed
+                || receivedSignal.load(ordering: .relaxed) != 0
+                || options.stopsProgram && injector.isDone(requiredWait: Self.requiredTriggerTime)
         }
         await injector.stop()
-        proxy.abandonChecks()
+        proxy.program.abandonChecks()
         journal.close()
         let signal = receivedSignal.load(ordering: .relaxed)
-        let report = Report(
-            options: options, journal: journal, faults: injector.faults,
-            programStatus: program.status,
-            interruption: signal == 0 ? nil : "interrupted by signal \(signal)")
+        var report = report
+        report.programStatus = program?.status
+        report.interruption = signal == 0 ? nil : "interrupted by signal \(signal)"
+        // What the program does while it shuts down is no part of the report.
+        journal.beginTest()
         // The program may need a healthy cluster in order to shut down.
         try await cluster.heal()
         let spared = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
@@ -114,20 +120,39 @@ final class Run {
         return report
     }
 
-    /// Whether all faults are over, or the wait for the remaining triggers has timed out.
-    private func isDone(_ injector: Injector) -> Bool {
-        guard injector.active == nil, !injector.isWarmingUp else { return false }
-        let faults = injector.faults
-        if !faults.isEmpty, faults.allSatisfy({ $0.state == .finished }) { return true }
-        let verdict = Report(options: options, journal: journal, faults: faults).verdict
-        let limit = verdict == .faultMissed ? Self.requiredTriggerTime : Self.optionalTriggerTime
-        return injector.idleSince.age > max(journal.grace, limit)
+    private var report: Report {
+        Report(
+            options: options, journal: journal, tests: journal.tests,
+            needsCoverage: scenario.needsCoverage)
+    }
+
+    /// Starts the program; for `serve`, prints its variables instead.
+    private func startProgram(with variables: [String: String], in workspace: Workspace)
+        async throws -> ChildProcess?
+    {
+        guard !options.program.isEmpty else {
+            System.printLine(JSON(variables.sorted(by: <).map { ($0, JSON($1)) }).text)
+            Task {
+                await onThread {
+                    var byte: UInt8 = 0
+                    while read(STDIN_FILENO, &byte, 1) > 0 {}
+                }
+                isInputClosed = true
+            }
+            return nil
+        }
+        // Endpoints and credentials of another cluster must not reach the program.
+        var inherited = ProcessArguments.environment.filter {
+            !$0.key.hasPrefix("ETCDCTL_") && !["ETCD_USERNAME", "ETCD_PASSWORD"].contains($0.key)
+        }
+        inherited[Workspace.marker] = workspace.path
+        return try await ChildProcess(
+            options.program, environment: inherited.merging(variables) { $1 })
     }
 
     private func environment(_ cluster: Cluster, _ api: ControlAPI) -> [String: String] {
-        // Endpoints and credentials of another cluster must not reach the program.
         var variables = ProcessArguments.environment.filter {
-            !$0.key.hasPrefix("ETCDCTL_") && !["ETCD_USERNAME", "ETCD_PASSWORD"].contains($0.key)
+            Self.proxyExceptions.contains($0.key)
         }
         let endpoints = cluster.members.map { $0.clientPort.url }.joined(separator: ",")
         variables["ETCD_ENDPOINTS"] = endpoints
@@ -136,9 +161,11 @@ final class Run {
         variables["ETCDCTL_ENDPOINTS"] = endpoints
         variables["ETCDCTL_API"] = "3"
         variables["MARTLET_TESTBED_URL"] = api.url
+        variables["MARTLET_TESTBED_DIRECT"] = cluster.members.map { $0.innerClientPort.url }.joined(
+            separator: ",")
         // Many clients send even loopback requests to a configured proxy.
         let direct = variables["no_proxy"] ?? variables["NO_PROXY"] ?? ""
-        for name in ["no_proxy", "NO_PROXY", "no_grpc_proxy"] {
+        for name in Self.proxyExceptions {
             let hosts = variables[name] ?? direct
             variables[name] =
                 hosts == "*" ? hosts : hosts.isEmpty ? "127.0.0.1" : hosts + ",127.0.0.1"

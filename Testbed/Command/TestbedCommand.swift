@@ -24,10 +24,12 @@ enum TestbedCommand {
             System.printLine(Options.usage)
         case "--version", "version": System.printLine("martlet-testbed Version: \(Product.version)")
         case "run": return try await Run(Options(arguments.dropFirst())).execute()
+        case "serve":
+            return try await Run(Options(arguments.dropFirst(), hasProgram: false)).execute()
         case "scenarios": try showScenarios(arguments.dropFirst().first)
         case nil: throw TestbedError("no command\n\(Options.usage)")
         case let word?:
-            throw TestbedError("unknown command \(printable(word)): use run or scenarios")
+            throw TestbedError("unknown command \(printable(word)): use run, serve or scenarios")
         }
         return 0
     }

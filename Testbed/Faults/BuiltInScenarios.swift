@@ -5,6 +5,7 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     "mixed": """
     # The short faults that apply to the program, in an order that the seed chooses.
     faults any
+    coverage on
     fault reset after watch wait 200ms..1s
     fault reset after keepalive 1..3
     fault compact wait 200ms..1s
@@ -15,11 +16,20 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     fault quorum wait 200ms..1s last 1s..3s
     fault expire after keepalive 1..3
     fault drop after write 1..5
+    fault drop after conditional 1..2
+    fault expire after lock
+    fault expire after lock 2
+    fault race
     """,
     "restart": """
     # Kills the member that serves a watch, twice, because some clients recover only once.
     fault kill after watch wait 200ms..1s last 200ms..1s
     fault kill after watch wait 200ms..1s last 200ms..1s
+    fault race optional
+    """,
+    "race": """
+    # Changes a key between a list and the watch that follows it.
+    fault race
     """,
     "quorum": """
     # Loses and regains quorum.
@@ -28,6 +38,7 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     "compaction": """
     # Compacts past a watch while it is disconnected.
     fault compact wait 200ms..1s
+    fault race optional
     """,
     "stall": """
     # Delays a watch's events while keys change.
@@ -54,12 +65,13 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     fault reset after keepalive 2..3
     """,
     "lease": """
-    # Ends a lease that is being renewed.
+    # Ends the leases that are being renewed.
     fault expire after keepalive 1..3
     """,
     "lock": """
-    # Ends the lease of a lock while it is held.
-    fault expire after lock wait 500ms..1500ms
+    # Ends the lease of a lock just before the program writes under it, and again for another write.
+    fault expire after lock
+    fault expire after lock 2 optional
     """,
     "campaign": """
     # Ends a candidate's lease while it waits for a lock or an election.
@@ -68,6 +80,16 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     "lost-response": """
     # Commits a write and drops its response.
     fault drop after write 1..3
+    fault drop after conditional 2 optional
+    """,
+    "conflict": """
+    # Changes a key between the program's read and its write, as a second writer would.
+    fault conflict
+    """,
+    "slow": """
+    # Adds latency, and limits the bandwidth.
+    fault latency 100ms..300ms jitter 50ms after request wait 1s last 8s
+    fault bandwidth 16k after request wait 1s last 8s
     """,
     "token": """
     # Invalidates the program's authentication token.

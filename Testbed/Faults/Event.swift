@@ -9,6 +9,8 @@ enum Event: String, CaseIterable {
     case request
     /// A put, a delete, or a transaction that contains either is sent.
     case write
+    /// A write is sent whose result depends on the key, such as a compare-and-swap; locks do not count.
+    case conditional
     /// A watch is created.
     case watch
     /// A watch delivers events.
@@ -29,7 +31,7 @@ enum Event: String, CaseIterable {
         case .ended: []
         case .request(let call, _):
             [.request] + (call.txn?.writes == true ? [.write] : [])
-                + (call.lock == nil ? [] : [.campaign])
+                + (call.lock != nil ? [.campaign] : call.isConditional ? [.conditional] : [])
         case .response(let call, let message): of(response: message, to: call).map { [$0] } ?? []
         }
     }

@@ -8,11 +8,13 @@ enum FaultKind: String, CaseIterable {
     case reset, blackhole, stall, drop
     case kill, freeze, partition, quorum
     case compact, restore, expire, rival, token
+    case conflict, race, latency, bandwidth
 
     /// The event that triggers it, unless a rule names another.
     var defaultEvent: Event {
         switch self {
-        case .reset, .blackhole, .kill, .freeze, .quorum: .request
+        case .reset, .blackhole, .kill, .freeze, .quorum, .conflict, .race, .latency, .bandwidth:
+            .request
         case .stall, .partition, .compact, .restore: .watch
         case .drop: .write
         case .expire: .lease
@@ -23,13 +25,27 @@ enum FaultKind: String, CaseIterable {
 
     var hasDuration: Bool {
         [.blackhole, .stall, .kill, .freeze, .partition, .quorum, .rival].contains(self)
+            || isBackground
+    }
+
+    /// Whether it stays in effect beside other faults.
+    var isBackground: Bool { [.race, .latency, .bandwidth].contains(self) }
+
+    /// Whether it can make a read or a write fail.
+    var disruptsRequests: Bool {
+        [.reset, .blackhole, .drop, .kill, .freeze, .partition, .quorum].contains(self)
     }
 }
 
 final class Fault {
     enum State { case waiting, triggered, active, finished }
 
+    /// Its position in the run, from 1.
+    var id = 0
     let kind: FaultKind
+    /// The microseconds of `latency`, or the bytes per second of `bandwidth`.
+    let amount: UInt64
+    let jitter: UInt64
     let event: Event
     /// Which occurrence of `event` triggers the fault; 0 if it starts immediately.
     let count: UInt64
@@ -38,6 +54,10 @@ final class Fault {
     let duration: UInt64?
     /// Whether the run fails if this fault affects no client.
     let isRequired: Bool
+    /// Whether the program has asked for it through the HTTP API.
+    let isRequested: Bool
+    /// Whether it has led to a decision on any rule.
+    var isJudged = false
     var state = State.waiting
     var eventsSeen: UInt64 = 0
     /// The call that triggered the fault.
@@ -50,26 +70,47 @@ final class Fault {
     /// Why the fault affected no client, if it ran to completion.
     var failure: String?
 
-    /// - Parameter isImmediate: whether a rule without `after` starts at once instead of on its default event.
+    /// - Parameter isRequested: if set, a rule without `after` starts at once instead of on its default event.
     init(
         _ rule: FaultRule, using random: inout SeededGenerator, isRequired: Bool,
-        isImmediate: Bool = false
+        isRequested: Bool = false
     ) {
         func draw(_ range: ClosedRange<UInt64>, step: UInt64) -> UInt64 {
             let steps = (range.upperBound - range.lowerBound) / step + 1
             return range.lowerBound + random.next(below: steps) * step
         }
-        (kind, self.isRequired) = (rule.kind, isRequired)
+        (kind, self.isRequired, self.isRequested) = (
+            rule.kind, isRequired && !rule.isOptional, isRequested
+        )
         event = rule.trigger?.event ?? rule.kind.defaultEvent
-        count = rule.trigger.map { draw($0.count, step: 1) } ?? (isImmediate ? 0 : 1)
+        count =
+            rule.trigger.map { draw($0.count, step: 1) }
+            ?? (isRequested || rule.kind.isBackground ? 0 : 1)
         wait = draw(rule.wait, step: 1000)
         duration = rule.duration.map { draw($0, step: 1000) }
+        (amount, jitter) = (
+            rule.amount.map { draw($0, step: rule.kind == .latency ? 1000 : 1) } ?? 0, rule.jitter
+        )
         if count == 0 { state = .triggered }
     }
 
+    /// Whether it is in effect until the test or the run ends.
+    var isStanding: Bool { kind.isBackground && isInEffect && duration == nil }
+
+    /// Whether it keeps a run from passing: it affected no client, and was required or no other fault did either.
+    func isMissed(among faults: [Fault]) -> Bool {
+        proof == nil && (isRequired || faults.allSatisfy { $0.proof == nil })
+    }
+
+    /// Whether it had to test something and has hit, but no rule was decided.
+    var lacksJudgment: Bool { isRequired && proof != nil && !isJudged && !kind.isBackground }
+
     /// The fault as a rule without ranges.
     var text: String {
-        kind.rawValue + (count == 0 ? "" : " after \(event.rawValue) \(count)")
+        var name = kind.rawValue
+        if amount > 0 { name += kind == .latency ? " \(amount / 1000)ms" : " \(amount)" }
+        if jitter > 0 { name += " jitter \(jitter / 1000)ms" }
+        return name + (count == 0 ? "" : " after \(event.rawValue) \(count)")
             + (wait == 0 ? "" : " wait \(wait / 1000)ms")
             + (duration.map { " last \($0 / 1000)ms" } ?? "")
     }
@@ -77,6 +118,10 @@ final class Fault {
     /// The proof, or the reason why there is none.
     var outcome: String {
         if let text = proof ?? failure { return text }
+        if kind.isBackground, isInEffect {
+            return kind == .race
+                ? "no watch followed a list or another watch" : "the program had no traffic"
+        }
         return state == .waiting
             ? "the event `\(event.rawValue)` occurred \(eventsSeen) of \(count) times"
             : "the run ended before it could affect a client"

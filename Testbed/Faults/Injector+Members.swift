@@ -13,6 +13,10 @@ extension Injector {
         liveWatches.filter { $0.call.connection.member === member }
     }
 
+    private func interruptLeases(on members: [Member]) {
+        program.leases.interrupt { connection in members.contains { $0 === connection.member } }
+    }
+
     /// Restarts killed members, and accepts connections for them again.
     func restart(_ members: [Member]) async throws {
         try await cluster.heal()
@@ -27,7 +31,7 @@ extension Injector {
             "killed \(member.name), which had \(Units.count(connections.count, "connection"))"
         try await proxy.pausing {
             proxy.refuse(for: member)
-            interruptLeases(on: connections)
+            interruptLeases(on: [member])
             try await member.kill()
             try await changeKeys(of: watches)
         }
@@ -42,46 +46,52 @@ extension Injector {
         let connections = connections(to: member)
         fault.proof =
             "froze \(member.name), which had \(Units.count(connections.count, "connection"))"
-        interruptLeases(on: connections)
+        interruptLeases(on: [member])
         try await changeKeys(of: watches(on: member))
-        try await awaitDetection(of: fault, on: connections) {}
+        try await awaitDetection(of: fault, on: { self.connections(to: member) })
     }
 
     func partition(_ fault: Fault) async throws {
         let member = try await member(for: fault)
-        let (connections, watches) = (connections(to: member), watches(on: member))
+        let watches = watches(on: member)
         begin(fault, lanes: [member.index])
         cluster.isolate(member)
         try await changeKeys(of: watches)
-        try await awaitLeaderLoss(on: member, interrupting: connections)
+        try await awaitLeaderLoss(on: member, interrupting: [member])
         fault.proof = "partitioned \(member.name), which then had no leader"
-        func stuck() -> [(Connection, [String])] {
-            connections.compactMap { connection in
-                connection.client.watches.stuckWatch(on: connection).flatMap {
-                    $0.watch.call.requiresLeader ? nil : (connection, $0.evidence)
-                }
+        if let duration = fault.duration { return try await sleep(microseconds: duration) }
+        func stuck() -> [(watch: Watch, evidence: [String])] {
+            program.watches.stuckWatches.filter { watch, _ in
+                // A program may reopen its watch on the same member after each timeout.
+                watch.call.connection.member === member && !watch.call.requiresLeader
+                    && watch.end?.time.age ?? 0 < .seconds(2)
             }
         }
-        try await wait(atMost: fault.duration ?? journal.grace) {
-            fault.duration == nil && fault.began.age > .seconds(2) && stuck().isEmpty
+        try await wait(atMost: journal.grace) {
+            fault.began.age > .seconds(2) && stuck().isEmpty
+                // The member takes a few election timeouts to cancel the watches that require a leader.
+                && !watches.contains { $0.call.requiresLeader && $0.end == nil }
         }
-        for (connection, evidence) in stuck() where fault.duration == nil {
+        if !watches.isEmpty, stuck().isEmpty { journal.pass(.staleWatch) }
+        for (watch, evidence) in stuck() {
             let end =
-                "\(member.name) had no leader for \(durationText(journal.grace)), and the client kept waiting for it."
-            connection.client.reporter.report(.staleWatch, evidence + [end])
+                "\(member.name) had no leader for \(journal.graceText), and the client kept waiting for it."
+            journal.report(
+                .staleWatch, in: watch.call.client, evidence + [end],
+                isSuspicion: journal.test.isLock(watch.bounds))
         }
     }
 
     func loseQuorum(_ fault: Fault) async throws {
         let member = try await member(for: fault)
-        let (connections, watches) = (proxy.connections, liveWatches)
+        let watches = liveWatches
         let others = cluster.members.filter { $0 !== member }
         begin(fault, lanes: others.map { $0.index })
         for other in others {
             proxy.refuse(for: other)
             try await other.kill()
         }
-        try await awaitLeaderLoss(on: member, interrupting: connections)
+        try await awaitLeaderLoss(on: member, interrupting: cluster.members)
         fault.proof = "killed the peers of \(member.name), which then had no leader"
         try await sleep(microseconds: fault.duration ?? .seconds(2))
         try await proxy.pausing {
@@ -94,12 +104,12 @@ extension Injector {
         }
     }
 
-    private func awaitLeaderLoss(on member: Member, interrupting connections: [Connection])
+    private func awaitLeaderLoss(on member: Member, interrupting members: [Member])
         async throws
     {
-        interruptLeases(on: connections)
+        interruptLeases(on: members)
         // Repeat afterward, because a leader keeps renewing leases until it notices that it has no quorum.
-        defer { interruptLeases(on: connections) }
+        defer { interruptLeases(on: members) }
         let isLost = try await wait(atMost: .seconds(30)) {
             await cluster.admin.isLeaderless(member)
         }

@@ -9,8 +9,8 @@ extension Injector {
     /// A call that has been open this long is assumed to be a stream or a blocking call.
     private static let streamAge = UInt64.milliseconds(250)
 
-    func reset(_ fault: Fault) async throws {
-        // Resetting an idle connection causes no error, so without an open stream the fault waits for a request.
+    /// A connection with an open stream, or else that of the next request; an idle one would show the program nothing.
+    private func busyConnection(for fault: Fault) async throws -> Connection {
         var held: Connection?
         interception = { call in
             guard fault.event != .keepalive || call.method == .leaseKeepAlive else { return false }
@@ -20,11 +20,17 @@ extension Injector {
         let connection = try await find("open call") {
             let closest = closestConnection(to: fault)
             let hasStream = closest?.calls.values.contains {
-                $0.method == .watch || $0.began.age > Self.streamAge
+                ($0.method == .watch || $0.began.age > Self.streamAge)
+                    && (fault.event != .keepalive || $0.method == .leaseKeepAlive)
             }
             return held ?? (hasStream == true ? closest : nil)
         }
         interception = nil
+        return connection
+    }
+
+    func reset(_ fault: Fault) async throws {
+        let connection = try await busyConnection(for: fault)
         begin(fault, lanes: [connection.client.lane])
         fault.proof =
             "reset \(connection.name) with \(Units.count(connection.calls.count, "open call"))"
@@ -36,58 +42,70 @@ extension Injector {
         let watches = liveWatches.filter { $0.call.connection === connection }
         try await proxy.pausing {
             connection.reset()
-            interruptLeases(on: [connection], wasAvailable: true)
+            program.leases.interrupt(wasAvailable: true) { $0 === connection }
             try await changeKeys(of: watches)
         }
     }
 
     func blackhole(_ fault: Fault) async throws {
-        let connection = try await connection(for: fault)
+        let connection = try await busyConnection(for: fault)
         begin(fault, lanes: [connection.client.lane])
         (connection.hold, fault.isInEffect) = (.everything, true)
         // The connection cannot resume after bytes were discarded.
         defer { connection.reset() }
-        interruptLeases(on: [connection])
+        program.leases.interrupt { $0 === connection }
         try await changeKeys(of: liveWatches.filter { $0.call.connection === connection })
-        try await awaitDetection(of: fault, on: [connection]) {
+        try await awaitDetection(of: fault) {
             let bytes = connection.withheld.reduce(connection.discardedBytes) {
                 $0 + $1.bytes.count
             }
             if bytes > 0 {
                 fault.proof = "discarded \(Units.count(bytes, "byte")) of \(connection.name)"
             }
+            return [connection]
         }
         guard fault.proof != nil else { throw Miss(reason: "\(connection.name) was idle") }
     }
 
     /// Waits for the fault's duration; without one, waits for clients to close the connections and reports stuck ones.
-    func awaitDetection(of fault: Fault, on connections: [Connection], proving: () -> Void)
-        async throws
-    {
+    func awaitDetection(of fault: Fault, on affected: () -> [Connection]) async throws {
         // Go's gRPC pings at most once per 10 s, and by default waits 20 s for the acknowledgment.
         let limit = fault.duration ?? 3 * journal.grace
+        var connections: [Connection] = []
+        var wasNeeded = false
         try await wait(atMost: limit) {
-            proving()
+            // A program that connects for each request may have had no connection when the fault began.
+            let current = affected()
+            if !wasNeeded { connections = current }
+            wasNeeded = wasNeeded || connections.contains { !$0.calls.isEmpty }
             return fault.duration == nil && connections.allSatisfy { !$0.isOpen }
+                && (wasNeeded || fault.began.age > journal.grace)
         }
-        for connection in connections where connection.isOpen && fault.duration == nil {
-            let client = connection.client
-            var evidence = ["From \(fault.began.text), nothing arrived on \(connection.name)."]
-            let pending = connection.calls.values.first {
-                $0.method != .watch && $0.waitingSince?.age ?? 0 > limit / 2
-            }
-            if let stuck = client.watches.stuckWatch(on: connection) {
-                evidence += stuck.evidence
-            } else if let pending, let since = pending.waitingSince {
-                evidence.append("Its \(pending.name) of \(since.text) had no response.")
-            } else if connection.lastRequest.age < limit / 3 {
-                evidence.append("At \(connection.lastRequest.text) it still sent requests there.")
-            } else {
+        guard fault.duration == nil, wasNeeded else { return }
+        for connection in connections {
+            guard connection.isOpen, let reliance = reliance(on: connection, within: limit) else {
+                journal.pass(.deadConnection)
                 continue
             }
-            evidence.append("It had not closed the connection after \(durationText(limit)).")
-            client.reporter.report(.deadConnection, evidence)
+            let evidence =
+                ["From \(fault.began.text), nothing arrived on \(connection.name)."] + reliance
+                + ["It had not closed the connection after \(durationText(limit))."]
+            journal.report(.deadConnection, in: connection.client, evidence)
         }
+    }
+
+    /// The evidence that the program still relies on an unresponsive connection; nil if it does not.
+    private func reliance(on connection: Connection, within limit: UInt64) -> [String]? {
+        let stuck = program.watches.stuckWatches.first {
+            $0.watch.call.connection === connection && $0.watch.end == nil
+        }
+        if let stuck { return stuck.evidence }
+        for call in connection.calls.values where call.method != .watch {
+            guard let since = call.waitingSince, since.age > limit / 2 else { continue }
+            return ["Its \(call.name) of \(since.text) had no response."]
+        }
+        guard connection.lastRequest.age < limit / 3 else { return nil }
+        return ["At \(connection.lastRequest.text) it still sent requests there."]
     }
 
     func stall(_ fault: Fault) async throws {
@@ -112,7 +130,10 @@ extension Injector {
     func armDrop(_ fault: Fault) {
         fault.call = nil
         interception = { call in
-            guard call.txn?.writes == true else { return false }
+            guard
+                fault.event == .conditional
+                    ? call.isConditional && call.lock == nil : call.txn?.writes == true
+            else { return false }
             (fault.call, call.connection.hold) = (call, .fromResponse(call))
             return true
         }
@@ -137,8 +158,8 @@ extension Injector {
             begin(fault, lanes: [connection.client.lane])
             fault.proof =
                 "dropped the response to a \(call.name) that was committed at revision \(execution.revision)"
-            connection.client.retries.dropped(execution, of: call)
-            return connection.reset()
+            program.retries.dropped(execution, of: call)
+            return try await disconnect(connection)
         }
     }
 }

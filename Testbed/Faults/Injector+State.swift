@@ -2,6 +2,7 @@
 // Belongs here: their steps and proofs. Never here: the requests (Administrator.swift).
 
 import Etcd
+import Formatting
 import SimulationShared
 
 extension Injector {
@@ -39,7 +40,7 @@ extension Injector {
         try await proxy.pausing {
             for member in cluster.members { proxy.refuse(for: member) }
             try await cluster.restore()
-            for client in proxy.clients { client.watches.revisionsRolledBack() }
+            program.watches.revisionsRolledBack()
             let after = try await changeKeys(of: watches.filter { $0.bounds == bounds })
             fault.proof = "restored all members: the revision went from \(before) to \(after)"
             try await restart(cluster.members)
@@ -47,29 +48,35 @@ extension Injector {
     }
 
     func expire(_ fault: Fault) async throws {
-        let prefersLock = [.lock, .campaign].contains(fault.event) || fault.count == 0
-        let (client, lease) = try await find(prefersLock && fault.count > 0 ? "lock" : "lease") {
-            for client in clients(for: fault) {
-                let held = prefersLock ? client.locks.newestLease : nil
-                let other = prefersLock && fault.count > 0 ? nil : client.leases.newest
-                if let lease = held ?? other { return (client, lease) }
-            }
-            return nil
+        if [.lock, .campaign].contains(fault.event)
+            || fault.count == 0 && !program.locks.held().isEmpty
+        {
+            return try await expireLocks(fault)
         }
-        begin(fault, lanes: [client.lane])
-        try await revoke(lease, of: client)
-        fault.proof = "ended lease \(String(lease, radix: 16))"
+        let lane = try await find("lease") { program.leases.current.last?.connection.client.lane }
+        begin(fault, lanes: [lane])
+        var ended: [String] = []
+        try await proxy.pausing {
+            // A test that asks for the fault means one lease, and a scenario tests them all.
+            let leases = program.leases.current.sorted { $0.renewed < $1.renewed }
+            for lease in leases.suffix(fault.isRequested ? 1 : Self.targetsMax)
+            where try await revoke(lease.id) {
+                ended.append(lease.name)
+            }
+        }
+        guard let first = ended.first else { throw Miss(reason: "the lease had ended already") }
+        fault.proof = "ended \(ended.count == 1 ? first : Units.count(ended.count, "lease"))"
     }
 
-    /// Simulates expiry: a client cannot distinguish a revoked lease from one that expired while it was paused.
-    private func revoke(_ lease: Int64, of client: Client) async throws {
-        client.leases.willRevoke(lease)
+    /// Simulates expiry, which a client cannot tell from a revocation; returns whether the lease existed.
+    func revoke(_ lease: Int64) async throws -> Bool {
+        program.leases.willRevoke(lease)
+        var revision: Int64?
         try await proxy.pausing {
-            guard let revision = try await cluster.admin.revoke(lease) else {
-                throw Miss(reason: "lease \(String(lease, radix: 16)) had ended already")
-            }
-            for client in proxy.clients { client.locks.revoked(lease, at: revision) }
+            revision = try await cluster.admin.revoke(lease)
+            program.locks.ended(lease, at: revision ?? 0)
         }
+        return revision != nil
     }
 
     private static func rivalKey(of lock: LockKey?) -> Bytes? {
@@ -91,13 +98,14 @@ extension Injector {
     func rival(_ fault: Fault) async throws {
         let call = try await find("lock or election with a queue of candidates") { fault.call }
         guard let lock = call.lock, let key = Self.rivalKey(of: lock) else { return }
-        let client = call.connection.client
         do {
             _ = try await find("candidate that waited") {
-                client.locks.newestLease == lock.lease ? lock : nil
+                program.locks.held().first { $0.key == lock.key }
             }
             try await sleep(microseconds: fault.duration ?? .milliseconds(500))
-            try await revoke(lock.lease, of: client)
+            guard try await revoke(lock.lease) else {
+                throw Miss(reason: "the candidate's lease had ended already")
+            }
             fault.proof = "ended the lease of \(lock.key.text) while it waited behind a rival"
         } catch let miss as Miss {
             fault.failure = miss.reason
@@ -106,22 +114,18 @@ extension Injector {
     }
 
     func invalidateTokens(_ fault: Fault) async throws {
-        begin(fault, lanes: clients(for: fault).prefix(1).map { $0.lane })
+        begin(fault, lanes: proxy.clients.suffix(1).map { $0.lane })
         try await cluster.admin.invalidateTokens()
+        let invalidated = Moment.now
         // A watch keeps the token with which it began, so its client needs a token only when it reconnects.
         for watch in liveWatches.suffix(1) { try await disconnect(watch.call.connection) }
         fault.isInEffect = true
         fault.proof = try await find("request that needed a token") {
-            for client in proxy.clients {
-                if client.logins.lastRefusal > fault.began {
-                    return "a member refused the token of \(client.name)"
-                }
-                if client.logins.lastLogin > fault.began {
-                    return
-                        "invalidated the token of \(client.name), which logged in again before using it"
-                }
+            if program.logins.lastRefusal > fault.began {
+                return "a member refused the program's token"
             }
-            return nil
+            return program.logins.lastLogin > invalidated
+                ? "invalidated the token, and the program logged in again before using it" : nil
         }
     }
 }

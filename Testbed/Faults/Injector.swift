@@ -12,14 +12,18 @@ final class Injector {
     private(set) var faults: [Fault] = []
     private(set) var active: Fault?
     /// When the last fault finished, an event last counted toward a trigger, or the run began.
-    private(set) var idleSince = Moment.now
+    var idleSince = Moment.now
     /// The active fault's hook, called for each request until it returns true.
     var interception: ((Call) async throws -> Bool)?
+    /// The number of requests that are held back while a fault acts.
+    private(set) var interceptedCount = 0
+    /// The keys whose window `race` has used since the last fault began.
+    var raced: Set<KeyBounds> = []
     /// Set if the cluster fails, which ends the run.
     private(set) var failure: (any Error)?
 
     private var random: SeededGenerator
-    private var task: Task<Void, Never>?
+    private var tasks: [Task<Void, Never>] = []
     private var isStopped = false
     /// While it is set, triggers are counted, but no fault starts.
     var isWarmingUp = false {
@@ -43,14 +47,28 @@ final class Injector {
                 at: scenario.acceptsAnyFault ? Int(random.next(below: positions)) : faults.count
             )
         }
+        for (index, fault) in faults.enumerated() { fault.id = index + 1 }
+        journal.test.faults = faults
+        proxy.slowdown.random = SeededGenerator(seed: ~seed)
         proxy.onObservation = { self.count($0) }
         proxy.intercept = { await self.intercept($0) }
     }
 
+    var program: Program { proxy.program }
+
+    /// Whether every change that the testbed has made is judged.
+    var isSettled: Bool {
+        program.isSettled && interceptedCount == 0 && !journal.isChangingKeys
+            && !program.watches.isRacing
+    }
+
     /// Adds a fault that the program asks for.
     func add(_ rule: FaultRule) -> Fault {
-        let fault = Fault(rule, using: &random, isRequired: true, isImmediate: true)
+        let fault = Fault(rule, using: &random, isRequired: true, isRequested: true)
         faults.append(fault)
+        journal.test.faults.append(fault)
+        (fault.id, idleSince) = (faults.count, .now)
+        if fault.kind == .race { raced = [] }
         startNext()
         return fault
     }
@@ -58,8 +76,44 @@ final class Injector {
     /// Abandons the active fault, and starts no other.
     func stop() async {
         isStopped = true
-        task?.cancel()
-        await task?.value
+        for task in tasks { task.cancel() }
+        for task in tasks { await task.value }
+        (interception, proxy.slowdown.faults) = (nil, [])
+    }
+
+    /// Whether the current test's faults are over and judged, or the wait for their triggers has timed out.
+    ///
+    /// - Parameter requiredWait: how long to wait for a trigger without which the test cannot pass.
+    func isDone(requiredWait: UInt64) -> Bool {
+        let faults = journal.test.faults
+        guard active == nil, !isWarmingUp, isSettled,
+            !faults.contains(where: { $0.state == .active && !$0.isStanding })
+        else { return false }
+        if faults.contains(where: { $0.lacksJudgment }), idleSince.age < journal.grace {
+            return false
+        }
+        let open = faults.filter { $0.state != .finished }
+        if open.isEmpty, !faults.isEmpty { return true }
+        if open.contains(where: { $0.isMissed(among: faults) }) {
+            return idleSince.age > max(journal.grace, requiredWait)
+        }
+        guard !open.isEmpty, open.allSatisfy({ $0.isStanding }) else {
+            return idleSince.age > max(journal.grace, min(requiredWait, .seconds(10)))
+        }
+        // With nothing but standing faults, give the program's other watches time to begin.
+        return open.count < faults.count || open.allSatisfy { $0.isRequested && $0.isJudged }
+            || idleSince.age > journal.grace / 3
+    }
+
+    /// Ends the checks of the current test, and its standing faults; the scenario's open faults pass to the next test.
+    func endTest() {
+        program.abandonChecks()
+        let test = journal.test
+        for fault in test.faults where fault.isRequested && fault.kind.isBackground { end(fault) }
+        journal.beginTest()
+        journal.test.faults = test.faults.filter { $0.state != .finished && !$0.isRequested }
+        test.faults.removeAll { $0.state != .finished && !$0.isRequested }
+        (raced, latest) = ([], [:])
     }
 
     // MARK: triggers
@@ -79,35 +133,46 @@ final class Injector {
     }
 
     private func startNext() {
-        guard active == nil, !isStopped, !isWarmingUp,
-            let fault = faults.first(where: { $0.state == .triggered })
-        else { return }
-        (active, fault.state) = (fault, .active)
-        // Arm synchronously if there is no delay, so that the triggering request itself can be intercepted.
-        if fault.wait == 0 { arm(fault) }
-        task = Task {
-            do {
-                try await run(fault)
-            } catch is CancellationError {
-                return
-            } catch {
-                (failure, isStopped) = (error, true)
+        guard !isStopped, !isWarmingUp else { return }
+        for fault in faults
+        where fault.state == .triggered && (active == nil || fault.kind.isBackground) {
+            fault.state = .active
+            if !fault.kind.isBackground { active = fault }
+            // Arm synchronously if there is no delay, so that the triggering request itself can be intercepted.
+            if fault.wait == 0 { arm(fault) }
+            let task = Task {
+                do {
+                    try await fault.kind.isBackground ? runInBackground(fault) : run(fault)
+                } catch is CancellationError {
+                } catch {
+                    (failure, isStopped) = (error, true)
+                }
             }
-            (fault.state, active, idleSince) = (.finished, nil, .now)
-            startNext()
+            tasks.append(task)
         }
     }
 
     private func arm(_ fault: Fault) {
         if fault.kind == .drop { armDrop(fault) }
         if fault.kind == .rival { armRival(fault) }
+        if fault.kind == .conflict { armConflict(fault) }
+    }
+
+    /// Removes the active fault's hook, once no request is inside it.
+    func disarm() async throws {
+        try await wait { interceptedCount == 0 }
+        interception = nil
     }
 
     private func intercept(_ call: Call) async {
-        guard let action = interception else { return }
-        interception = nil
+        guard !isStopped else { return }
+        interceptedCount += 1
+        defer { interceptedCount -= 1 }
         do {
-            if try await !action(call) { interception = action }
+            if let fault = faults.last(where: { $0.kind == .race && $0.isInEffect }) {
+                try await race(fault, before: call)
+            }
+            if let action = interception.take(), try await !action(call) { interception = action }
         } catch {
             failure = error
         }
@@ -119,16 +184,24 @@ final class Injector {
             arm(fault)
         }
         do {
+            // The program's recovery from this fault could hide that it has lost a race.
+            if ![.drop, .rival, .conflict].contains(fault.kind) {
+                try await wait(atMost: 2 * journal.grace) {
+                    interceptedCount == 0 && !program.watches.isRacing
+                }
+            }
             try await inject(fault)
         } catch let miss as Miss {
             fault.failure = miss.reason
         }
-        interception = nil
+        try await disarm()
         try await cluster.heal()
         journal.endFault()
-        try await wait { proxy.isSettled }
+        try await wait { isSettled }
         // A key that the testbed created under a lock's prefix would block all candidates for the lock.
         try await cluster.admin.deleteCreatedKeys()
+        (fault.state, active, idleSince) = (.finished, nil, .now)
+        startNext()
     }
 
     private func inject(_ fault: Fault) async throws {
@@ -146,6 +219,9 @@ final class Injector {
         case .expire: try await expire(fault)
         case .rival: try await rival(fault)
         case .token: try await invalidateTokens(fault)
+        case .conflict:
+            _ = try await find("write to a key that it had read, outside a lock") { fault.proof }
+        case .race, .latency, .bandwidth: preconditionFailure("a background fault is in the queue")
         }
     }
 
@@ -199,44 +275,47 @@ final class Injector {
         try await find("watch") { liveWatches.first { $0.call === fault.call } ?? liveWatches.last }
     }
 
-    func clients(for fault: Fault) -> [Client] {
-        (calls(of: fault).map { $0.connection.client } + proxy.clients).filter { $0.isAlive }
-    }
-
-    var liveWatches: [Watch] { proxy.clients.flatMap { $0.watches.live } }
+    var liveWatches: [Watch] { program.watches.live }
 
     // MARK: common steps
 
+    /// The maximum watches or leases on which one fault acts, since client requests may be paused meanwhile.
+    static let targetsMax = 50
+
     /// Marks the moment from which a fault has effects.
     func begin(_ fault: Fault, lanes: [Int]) {
-        fault.began = .now
-        journal.beginFault(fault.text, lanes: lanes)
+        guard fault.began == .never else { return }
+        (fault.began, raced) = (.now, [])
+        journal.beginFault(fault, lanes: lanes)
+        if fault.kind.disruptsRequests { program.progress.interrupt(by: fault) }
     }
 
-    /// Changes a key in each watch's range, expects its client to learn of the change, and returns the last revision.
+    /// Changes a key in a range, on all available members.
+    func change(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
+        journal.pendingWrites += 1
+        defer { journal.pendingWrites -= 1 }
+        let change = try await cluster.admin.touch(bounds)
+        if cluster.admin.created.contains(change.key) { journal.test.inventedKey = change.key }
+        journal.note("the testbed changes \(change.key.text) at revision \(change.revision)")
+        await cluster.admin.awaitReplication()
+        return change
+    }
+
+    /// Changes a key in each watch's range, expects the program to learn of the change, and returns the last revision.
     @discardableResult
     func changeKeys(of watches: [Watch]) async throws -> Int64 {
+        let test = journal.test
         var changes: [KeyBounds: (key: Bytes, revision: Int64)] = [:]
-        for watch in watches.suffix(Self.watchesMax) {
-            let known = changes[watch.bounds]
-            let change = if let known { known } else { try await cluster.admin.touch(watch.bounds) }
-            changes[watch.bounds] = change
-            if known == nil {
-                journal.note(
-                    "the testbed changes \(change.key.text) at revision \(change.revision)")
+        for watch in watches.suffix(Self.targetsMax) {
+            let made =
+                if let known = changes[watch.bounds] { known } else {
+                    try await change(watch.bounds)
+                }
+            changes[watch.bounds] = made
+            if test === journal.test, journal.cause != nil {
+                program.watches.expect(made.key, at: made.revision, for: watch)
             }
-            watch.call.connection.client.watches.expect(change.key, at: change.revision, for: watch)
         }
         return changes.values.map { $0.revision }.max() ?? 0
-    }
-
-    /// The maximum watches for which one fault changes keys, since client requests may be paused meanwhile.
-    private static let watchesMax = 50
-
-    /// Expects the clients of these connections to keep renewing their leases.
-    func interruptLeases(on connections: [Connection], wasAvailable: Bool = false) {
-        for connection in connections {
-            connection.client.leases.interrupt(wasAvailable: wasAvailable)
-        }
     }
 }

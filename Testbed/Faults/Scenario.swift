@@ -3,6 +3,7 @@
 //
 //   fault KIND [after EVENT [COUNT]] [wait TIME] [last TIME]     numbers can be ranges, as in 2..4 or 100ms..2s
 //   faults any                                                   one fault that hits is enough
+//   coverage on
 //   grace 15s
 //   auth on
 
@@ -13,6 +14,8 @@ struct Scenario {
     /// How long a client may take to recover once the cluster is healthy.
     var grace = UInt64.seconds(15)
     var hasAuthentication = false
+    /// Whether the run passes only if each feature that the program uses was tested.
+    var needsCoverage = false
     /// Whether the faults are shuffled, and the run passes if at least one of them affects a client.
     var acceptsAnyFault = false
 
@@ -30,9 +33,11 @@ struct Scenario {
             case "fault": rules.append(try FaultRule(rest, in: line))
             case "faults": acceptsAnyFault = try expect("any")
             case "auth": hasAuthentication = try expect("on")
+            case "coverage": needsCoverage = try expect("on")
             case "grace": grace = try line.number(try line.only(rest), .time)
             case let word?:
-                throw line.error("unknown keyword `\(word)`: use fault, faults, grace or auth")
+                throw line.error(
+                    "unknown keyword `\(word)`: use fault, faults, coverage, grace or auth")
             }
             if rules.last?.kind == .token { hasAuthentication = true }
         }
@@ -46,11 +51,27 @@ struct FaultRule {
     var trigger: (event: Event, count: ClosedRange<UInt64>)?
     var wait: ClosedRange<UInt64> = 0...0
     var duration: ClosedRange<UInt64>?
+    var amount: ClosedRange<UInt64>?
+    var jitter: UInt64 = 0
+    var isOptional = false
 
     /// Reads the words after `fault`.
     init(_ words: ArraySlice<Substring>, in line: ScenarioLine) throws(ScenarioError) {
-        var rest = words
+        var rest = words.filter { $0 != "optional" }[...]
+        isOptional = rest.count < words.count
         kind = try Self.choice(rest.popFirst(), "fault", line)
+        if kind == .latency || kind == .bandwidth {
+            let (unit, minimum): (ScenarioUnit, UInt64) =
+                kind == .latency ? (.time, 1000) : (.size, 1)
+            if rest.first?.first?.isNumber == true {
+                amount = try line.range(rest.removeFirst(), unit)
+            }
+            guard amount?.lowerBound ?? 0 >= minimum else {
+                let example =
+                    kind == .latency ? "a time of 1ms or more" : "bytes per second, such as 64k"
+                throw line.error("fault \(kind.rawValue) needs \(example)")
+            }
+        }
         while let key = rest.popFirst() {
             guard let value = rest.popFirst() else { throw line.error("`\(key)` needs a value") }
             switch key {
@@ -61,10 +82,11 @@ struct FaultRule {
                 guard trigger?.count.lowerBound != 0 else {
                     throw line.error("events are counted from 1")
                 }
+            case "jitter" where kind == .latency: jitter = try line.number(value, .time)
             case "wait": wait = try line.range(value, .time)
             case "last" where kind.hasDuration: duration = try line.range(value, .time)
             case "last": throw line.error("fault \(kind.rawValue) is instantaneous: remove `last`")
-            default: throw line.error("unknown keyword `\(key)`: use after, wait or last")
+            default: throw line.error("unknown keyword `\(key)`: use after, wait, last or optional")
             }
         }
     }

@@ -54,6 +54,11 @@ extension RequestOp {
 }
 
 extension KeyBounds {
+    /// Whether these are the same keys as `other`, or include its single key.
+    func covers(_ other: KeyBounds) -> Bool {
+        self == other || other.end == .single && contains(other.start)
+    }
+
     /// The field `range_end` of a request for these keys.
     var rangeEnd: Bytes {
         switch end {
@@ -96,6 +101,45 @@ extension Call {
         return nil
     }
 
+    /// The key that the call gives up through the lock or election service.
+    var releasedKey: Bytes? {
+        switch method {
+        case .unlock: UnlockRequest(valid: request)?.key
+        case .resign: ResignRequest(valid: request)?.leader?.key
+        default: nil
+        }
+    }
+
+    /// The keys that either branch may write; a deleted range counts as its first key.
+    var writtenKeys: [Bytes] {
+        txn?.operations.filter { $0.isWrite }.compactMap { $0.bounds?.start } ?? []
+    }
+
+    /// Whether the result of the write depends on the keys that it changes, so that it is not idempotent.
+    var isConditional: Bool {
+        writtenKeys.contains(where: compares) || txn?.puts.contains { $0.prevKV } == true
+    }
+
+    func compares(_ key: Bytes) -> Bool {
+        txn?.compare.contains { KeyBounds(key: $0.key, rangeEnd: $0.rangeEnd).contains(key) }
+            == true
+    }
+
+    /// Whether the call requires that a key is unchanged or absent.
+    func swaps(_ key: Bytes) -> Bool {
+        txn?.compare.contains {
+            $0.key == key && ($0.result == .equal || $0.result == .less && $0.target == .mod)
+                && $0.target != .lease
+                && ($0.target != .create || [.createRevision(0), .none].contains($0.operand))
+        } == true
+    }
+
+    func deletes(_ key: Bytes) -> Bool {
+        txn?.operations.contains {
+            if case .deleteRange = $0 { $0.bounds?.contains(key) == true } else { false }
+        } == true
+    }
+
     /// The leases that the latest request renews or attaches keys to.
     var leases: [Int64] {
         if method == .leaseKeepAlive {
@@ -112,6 +156,14 @@ struct Execution {
     private(set) var steps: [(request: RequestOp, response: DecodedResponseOp)] = []
 
     var wrote: Bool { steps.contains { $0.request.isWrite } }
+
+    func wrote(_ key: Bytes) -> Bool {
+        steps.contains { $0.request.isWrite && $0.request.bounds?.contains(key) == true }
+    }
+
+    func read(_ key: Bytes) -> Bool {
+        steps.contains { !$0.request.isWrite && $0.request.bounds?.contains(key) == true }
+    }
 
     init?(_ call: Call, response: [UInt8]) {
         guard let txn = call.txn else { return nil }

@@ -29,6 +29,8 @@ final class Call {
     /// When the oldest request without a response was sent.
     var waitingSince: Moment?
 
+    var client: Client { connection.client }
+
     init(_ method: Method, on connection: Connection, requiresLeader: Bool) {
         (self.method, self.connection, self.requiresLeader) = (method, connection, requiresLeader)
     }

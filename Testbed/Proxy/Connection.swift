@@ -28,15 +28,18 @@ final class Connection {
     private(set) var discardedBytes = 0
     var hold = Hold.nothing
 
-    private let outer: Socket
-    private let inner: Socket
+    private let outer: DelayLine
+    private let inner: DelayLine
     private unowned let proxy: Proxy
     private var observer: (any Observer)?
     private var memberHasClosed = false
 
     var name: String { "connection \(number) to \(member.name)" }
 
-    init(_ number: Int, of client: Client, to member: Member, _ ends: (Socket, Socket), in: Proxy) {
+    init(
+        _ number: Int, of client: Client, to member: Member, _ ends: (DelayLine, DelayLine),
+        in: Proxy
+    ) {
         (self.number, self.client, self.member, proxy) = (number, client, member, `in`)
         (outer, inner) = ends
     }
@@ -55,7 +58,7 @@ final class Connection {
             if case .everything = hold {
                 discardedBytes += bytes.count
             } else {
-                await inner.write(bytes)
+                await inner.socket.write(bytes)
             }
             next = await outer.read()
         }
@@ -66,7 +69,7 @@ final class Connection {
         while let bytes = await inner.read(), let observer {
             var output: [UInt8] = []
             for segment in observer.readFromMember(bytes) { route(segment, to: &output) }
-            await outer.write(output)
+            await outer.socket.write(output)
         }
         memberHasClosed = true
         if case .everything = hold { return }
@@ -116,13 +119,13 @@ final class Connection {
         var output: [UInt8] = []
         hold = .nothing
         deliverWithheld(to: &output)
-        await outer.write(output)
+        await outer.socket.write(output)
         if memberHasClosed { close(.broken) }
     }
 
     /// Resets the connection as a failed host or a firewall would; withheld segments are lost.
     func reset() {
-        outer.reset()
+        outer.socket.reset()
         close(.broken)
     }
 

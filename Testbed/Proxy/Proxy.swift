@@ -3,31 +3,32 @@
 
 import Glibc
 import SimulationShared
+import Transport
 
 final class Proxy {
     /// The open connections, the oldest first.
     private(set) var connections: [Connection] = []
-    /// The processes that have connected and still run.
+    /// The processes that have connected and were running when the last one did.
     private(set) var clients: [Client] = []
     /// Called for each observation, after the checkers have seen it.
     var onObservation: (Observation) -> Void = { _ in }
     /// Awaited before a request is forwarded.
     var intercept: (Call) async -> Void = { _ in }
 
+    let program: Program
+    let slowdown = Slowdown()
+    /// Nil if clients connect without TLS.
+    var tls: TLSTerminator?
+
     private let journal: Journal
     private var connectionCount = 0
-    private var isPaused = false
+    private var pauseCount = 0
     private var waiting: [CheckedContinuation<Void, Never>] = []
-    /// A client that exited before it had recovered, unless a new one has connected since.
-    private var exited: (client: Client, expectation: String, time: Moment)?
 
-    init(_ journal: Journal) { self.journal = journal }
-
-    /// Whether no checker is still waiting for a client to act.
-    var isSettled: Bool { exited == nil && clients.allSatisfy { $0.expectation == nil } }
+    init(_ journal: Journal) { (self.journal, program) = (journal, Program(journal)) }
 
     func listen(for member: Member) async throws {
-        try await member.clientPort.listen { await self.serve($0, for: member) }
+        try await member.clientPort.listen(tls: tls) { await self.serve($0, for: member) }
     }
 
     /// Resets a member's connections and refuses new ones, as its port does when it is killed.
@@ -38,9 +39,9 @@ final class Proxy {
 
     /// Delays all requests and new connections while `body` runs.
     func pausing(_ body: () async throws -> Void) async rethrows {
-        isPaused = true
+        pauseCount += 1
         defer {
-            isPaused = false
+            pauseCount -= 1
             for continuation in waiting { continuation.resume() }
             waiting = []
         }
@@ -48,19 +49,21 @@ final class Proxy {
     }
 
     func waitWhilePaused() async {
-        if isPaused { await withCheckedContinuation { waiting.append($0) } }
+        while pauseCount > 0 { await withCheckedContinuation { waiting.append($0) } }
     }
 
     private func serve(_ socket: Socket, for member: Member) async {
         let client = client(of: socket)
+        let outer = DelayLine(socket, slowdown)
+        defer { outer.close() }
         var first: [UInt8] = []
         while first.count < 2 {
-            guard let bytes = await socket.read() else { return }
+            guard let bytes = await outer.read() else { return }
             first += bytes
         }
         let handshakeRecord: UInt8 = 0x16
         if first[0] == handshakeRecord {
-            journal.addRemark("\(client.name) tried TLS, but the testbed serves only http://.")
+            journal.addRemark("\(client.command) tried TLS, which needs --tls.")
         }
         await waitWhilePaused()
         guard let inner = await Socket.connect(to: member.innerClientPort.number) else {
@@ -68,7 +71,7 @@ final class Proxy {
         }
         connectionCount += 1
         let connection = Connection(
-            connectionCount, of: client, to: member, (socket, inner), in: self)
+            connectionCount, of: client, to: member, (outer, DelayLine(inner, slowdown)), in: self)
         connections.append(connection)
         journal.note("opens \(connection.name)", on: client.lane)
         let observer: any Observer =
@@ -78,19 +81,21 @@ final class Proxy {
 
     /// Finds the client process of a socket; all connections of unknown processes share one client with PID 0.
     private func client(of socket: Socket) -> Client {
+        clients.removeAll { !$0.isAlive }
         let pid =
             ProcessTable.owner(of: socket, among: clients.map { $0.pid })
             ?? ProcessTable.owner(of: socket, among: ProcessTable.all) ?? 0
         if let known = clients.first(where: { $0.pid == pid }) { return known }
-        let client = Client(pid: pid, journal)
+        let command = ProcessEntry(pid).map { printable($0.name) } ?? "the program"
+        let lane = journal.lane(named: command, except: clients.map { $0.lane })
+        let client = Client(pid: pid, command: command, lane: lane)
         clients.append(client)
-        exited = nil
         return client
     }
 
     func report(_ observation: Observation) {
         journal.record(observation)
-        observation.call.connection.client.observe(observation)
+        program.observe(observation)
         onObservation(observation)
     }
 
@@ -98,30 +103,5 @@ final class Proxy {
         connections.removeAll { $0 === connection }
         journal.note(
             "\(byClient ? "closes" : "loses") \(connection.name)", on: connection.client.lane)
-    }
-
-    /// Runs the checks that depend on time, and forgets clients that have exited.
-    func evaluate() {
-        for client in clients {
-            client.evaluate()
-            guard !client.isAlive else { continue }
-            if let expectation = client.expectation { exited = (client, expectation, .now) }
-            client.abandonChecks()
-            clients.removeAll { $0 === client }
-        }
-        guard let (client, expectation, time) = exited, journal.isOverdue(since: time) else {
-            return
-        }
-        let evidence = [
-            "At \(time.text) it exited, although it had yet to \(expectation).",
-            "No new process connected within \(durationText(journal.grace)).",
-        ]
-        client.reporter.report(.clientExited, evidence, isSuspicion: true)
-        exited = nil
-    }
-
-    func abandonChecks() {
-        for client in clients { client.abandonChecks() }
-        exited = nil
     }
 }

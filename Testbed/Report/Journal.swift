@@ -15,26 +15,44 @@ final class Journal {
     private(set) var lanes = ["n1", "n2", "n3"]
     private(set) var lines: [TraceEvent] = []
     private(set) var bands: [FaultBand] = []
-    private(set) var findings: [Finding] = []
-    private(set) var remarks: [String] = []
+    /// The finished tests, followed by the current one.
+    private(set) var tests = [TestRecord()]
+    /// The fault to which results are attributed: the latest one of the current test.
+    var cause: Fault?
+    /// When a fault last ended, or was last seen to slow down the network.
+    var lastDisturbance = Moment.zero
+    /// The number of the testbed's own writes that the checkers do not know of yet.
+    var pendingWrites = 0
+    private var hasFindings = false
+    /// Whether the program runs until it is stopped, so that no process of it can have finished its work.
+    private let isService: Bool
     private(set) var requestCount = 0
     private var messageCount: UInt32 = 0
     private var isClosed = false
     private let ignoredRules: Set<Rule>
 
-    init(grace: UInt64, ignoring rules: Set<Rule> = []) {
-        (self.grace, ignoredRules) = (grace, rules)
+    init(grace: UInt64, ignoring rules: Set<Rule> = [], isService: Bool = false) {
+        (self.grace, ignoredRules, self.isService) = (grace, rules, isService)
     }
 
     var isFaultActive: Bool { bands.last?.to == .never }
-    var latestFault: String { bands.last?.name ?? "none" }
+    var isChangingKeys: Bool { pendingWrites > 0 }
+    var graceText: String { durationText(grace) }
+    var test: TestRecord { tests[tests.count - 1] }
 
     /// Whether the grace period has passed, both since a moment and since the end of the last fault.
     func isOverdue(since moment: Moment) -> Bool {
-        max(moment, bands.last?.to ?? .zero).age > grace
+        !isFaultActive && max(moment, lastDisturbance).age > grace
     }
 
-    func addLane(_ name: String) -> Int {
+    func wasDisturbed(since moment: Moment) -> Bool { isFaultActive || lastDisturbance > moment }
+
+    /// Returns a lane for a new process, which it shares with earlier ones of the same name.
+    func lane(named name: String, except busy: [Int]) -> Int {
+        let free = lanes.indices.dropFirst(3).first {
+            lanes[$0] == name.prefix(13) && !busy.contains($0)
+        }
+        if let free { return free }
         if lanes.count < Self.lanesMax {
             lanes.append(String(name.prefix(13)))
         } else {
@@ -43,7 +61,9 @@ final class Journal {
         return lanes.count - 1
     }
 
-    func beginFault(_ text: String, lanes: [Int]) {
+    func beginFault(_ fault: Fault, lanes: [Int]) {
+        let text = fault.text
+        cause = fault
         bands.append(FaultBand(name: text, machines: lanes, from: .now, to: .never))
         add(.fault, "fault: \(text)", on: lanes.first ?? -1)
     }
@@ -51,21 +71,61 @@ final class Journal {
     func endFault() {
         guard isFaultActive else { return }
         bands[bands.count - 1].to = .now
+        lastDisturbance = .now
         note("the cluster is healthy")
     }
 
-    /// Adds a finding, unless the same client, rule and fault already have one.
-    func add(_ finding: Finding) {
-        let isKnown = findings.contains {
-            ($0.rule, $0.client, $0.fault) == (finding.rule, finding.client, finding.fault)
+    func beginTest() {
+        tests.append(TestRecord())
+        cause = nil
+    }
+
+    /// Records that the program has met a rule under a fault, by default the latest one.
+    func pass(_ rule: Rule, under fault: Fault? = nil) {
+        guard !isClosed, let fault = fault ?? cause else { return }
+        test.passed.insert(rule)
+        fault.isJudged = true
+    }
+
+    func leaveUndecided(_ rule: Rule, _ reason: String) {
+        guard !isClosed, !ignoredRules.contains(rule) else { return }
+        test.undecided[rule] = reason
+        addRemark("Not judged: \(reason).")
+    }
+
+    /// Adds a finding, unless the same rule and fault already have one for such a process.
+    func report(
+        _ rule: Rule, in client: Client, _ evidence: [String], isSuspicion: Bool = false,
+        under fault: Fault? = nil
+    ) {
+        let fault = fault ?? cause
+        let isKnown = test.findings.contains {
+            $0.rule == rule && $0.client.lane == client.lane && $0.fault === fault
+                && (isSuspicion || !$0.isSuspicion)
         }
         guard !isKnown, !isClosed else { return }
-        let name = finding.rule.rawValue
-        if ignoredRules.contains(finding.rule) {
-            return addRemark("Ignored: \(name) in \(finding.client).")
+        fault?.isJudged = true
+        if ignoredRules.contains(rule) {
+            test.ignored.insert(rule)
+            return addRemark("Ignored: \(rule.rawValue) in \(client.name).")
         }
-        findings.append(finding)
-        add(.broken, "\(name): \(finding.rule.consequence)", on: finding.lane)
+        test.findings.append(
+            Finding(
+                rule: rule, client: client, evidence: evidence, isSuspicion: isSuspicion,
+                fault: fault))
+        hasFindings = true
+        add(.broken, "\(rule.rawValue): \(rule.consequence)", on: client.lane)
+    }
+
+    /// Reports that the program has failed to do something, which may be because its work is finished.
+    func reportOmission(
+        _ rule: Rule, in client: Client, _ evidence: [String], isSuspicion: Bool = false
+    ) {
+        guard !isService, !client.isAlive, !ignoredRules.contains(rule) else {
+            return report(rule, in: client, evidence, isSuspicion: isSuspicion)
+        }
+        report(
+            .clientExited, in: client, evidence + ["That process has exited."], isSuspicion: true)
     }
 
     /// Stops accepting findings, so that the program's behavior during shutdown is not checked.
@@ -76,7 +136,9 @@ final class Journal {
 
     /// Adds a sentence to the summary.
     func addRemark(_ text: String) {
-        if remarks.count < Self.remarksMax, !remarks.contains(text) { remarks.append(text) }
+        if test.remarks.count < Self.remarksMax, !test.remarks.contains(text) {
+            test.remarks.append(text)
+        }
     }
 
     /// Adds a row to the timeline.
@@ -105,7 +167,7 @@ final class Journal {
     private func add(
         _ kind: TraceKind, _ text: String, on lane: Int, other: Int = 0, message: UInt32 = 0
     ) {
-        if findings.isEmpty, lines.count >= Self.linesMax { lines.removeFirst(Self.linesMax / 2) }
+        if !hasFindings, lines.count >= Self.linesMax { lines.removeFirst(Self.linesMax / 2) }
         guard lines.count < 2 * Self.linesMax else { return }
         lines.append(
             TraceEvent(

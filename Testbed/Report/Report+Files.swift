@@ -33,29 +33,42 @@ extension Report {
 
     func json(of fault: Fault) -> String {
         Self.object([
-            "id": "\((faults.firstIndex { $0 === fault } ?? 0) + 1)",
-            "fault": JSONText.quoted(fault.text), "hit": "\(fault.proof != nil)",
-            "outcome": JSONText.quoted(fault.outcome),
+            "id": "\(fault.id)", "fault": JSONText.quoted(fault.text),
+            "hit": "\(fault.proof != nil)",
+            "outcome": JSONText.quoted(fault.outcome), "judged": "\(fault.isJudged)",
+            "findings": findingsJSON { $0.fault === fault },
         ])
+    }
+
+    private func findingsJSON(where isIncluded: (Finding) -> Bool) -> String {
+        let quoted = JSONText.quoted
+        let objects = tests.flatMap { test in
+            test.findings.filter(isIncluded).map {
+                Self.object([
+                    "rule": quoted($0.rule.rawValue), "suspicion": "\($0.isSuspicion)",
+                    "client": quoted($0.client.name), "fault": quoted($0.faultText),
+                    "fault_id": $0.fault?.id.description ?? "null",
+                    "test": test.name.map(quoted) ?? "null",
+                    "evidence": Self.list($0.evidence.map(quoted)),
+                    "consequence": quoted($0.rule.consequence), "fix": quoted($0.rule.fix),
+                ])
+            }
+        }
+        return Self.list(objects)
     }
 
     var json: String {
         let quoted = JSONText.quoted
-        let findings = journal.findings.map {
-            Self.object([
-                "rule": quoted($0.rule.rawValue), "suspicion": "\($0.isSuspicion)",
-                "client": quoted($0.client), "fault": quoted($0.fault),
-                "evidence": Self.list($0.evidence.map(quoted)),
-                "consequence": quoted($0.rule.consequence), "fix": quoted($0.rule.fix),
-            ])
-        }
+        let rules = Rule.allCases.map { ($0.rawValue, JSON(result(of: $0).rawValue)) }
         return Self.object([
-            "verdict": quoted(verdict.name), "scenario": quoted(options.scenarioName),
+            "verdict": quoted(verdict.rawValue), "scenario": quoted(options.scenarioName),
             // The seed is a string, because many JSON parsers round large numbers.
             "seed": quoted("\(options.seed)"), "command": quoted(options.command),
             "program_status": programStatus.map { "\($0)" } ?? "null",
-            "faults": Self.list(faults.map { json(of: $0) }), "findings": Self.list(findings),
-            "remarks": Self.list(journal.remarks.map(quoted)),
+            "faults": Self.list(faults.map { json(of: $0) }),
+            "findings": findingsJSON { _ in true },
+            "rules": JSON(rules).text, "remarks": Self.list(remarks.map(quoted)),
+            "summary": quoted(summary),
         ])
     }
 
@@ -65,23 +78,31 @@ extension Report {
         "\"\(TimelinePage.escaped(printable(text)).replacing("\"", with: "&quot;"))\""
     }
 
-    /// One test case for the program, and one for each fault, finding and remark.
+    /// One test case for the program, and one for each fault, rule, finding and remark.
     private var junit: String {
         typealias Case = (name: String, result: String?, message: String, details: String)
-        let failed = hasProgramFailed || interruption != nil
+        let failed = hasProgramFailed || interruption != nil || verdict == .notTested
+        let faults = faults
         var cases: [Case] = [("program", failed ? "failure" : nil, conclusion, "")]
         cases += faults.map {
-            let result = isMissed($0) ? "failure" : $0.proof == nil ? "skipped" : nil
+            let result = $0.isMissed(among: faults) ? "failure" : $0.proof == nil ? "skipped" : nil
             return ("fault \($0.text)", result, "did not hit: \($0.outcome)", "")
         }
-        cases += journal.findings.map {
-            (
-                "\($0.rule.rawValue) in \($0.client)", fails($0) ? "failure" : "skipped",
-                ($0.isSuspicion ? "suspicion: " : "") + $0.rule.consequence,
-                "\(text(of: $0))\nRepeat: \(printable(options.command))"
-            )
+        for rule in Rule.allCases where result(of: rule) != .failed {
+            let result = result(of: rule)
+            cases.append(
+                ("rule \(rule.rawValue)", result == .passed ? nil : "skipped", result.rawValue, ""))
         }
-        cases += journal.remarks.map { ($0, "skipped", $0, "") }
+        for test in tests {
+            cases += test.findings.map {
+                (
+                    "\($0.rule.rawValue) in \($0.client.name)", fails($0) ? "failure" : "skipped",
+                    ($0.isSuspicion ? "suspicion: " : "") + $0.rule.consequence,
+                    "\(text(of: $0, in: test))\nRepeat: \(printable(options.command))"
+                )
+            }
+        }
+        cases += remarks.map { ($0, "skipped", $0, "") }
         let suite = Self.attribute("martlet-testbed.\(options.scenarioName)")
         let elements = cases.map { test in
             let content = test.result.map {

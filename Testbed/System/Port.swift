@@ -4,13 +4,15 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import Transport
 
 /// A port reserved by a bound socket that never listens, so other programs cannot take it while its member is down.
 final class Port {
     let number: Int
+    var scheme = "http"
     private var listener: (any Channel)?
 
-    var url: String { "http://127.0.0.1:\(number)" }
+    var url: String { "\(scheme)://127.0.0.1:\(number)" }
 
     /// Reserves a port; 0 chooses a free one.
     init(_ wanted: Int = 0) throws {
@@ -32,18 +34,21 @@ final class Port {
     }
 
     /// Runs `serve` for each connection, in a task of its own.
-    func listen(_ serve: @escaping @MainActor @Sendable (Socket) async -> Void) async throws {
-        listener = try await Self.bound(to: number, serve).get()
+    func listen(
+        tls: TLSTerminator? = nil, _ serve: @escaping @MainActor @Sendable (Socket) async -> Void
+    ) async throws {
+        listener = try await Self.bound(to: number, tls, serve).get()
     }
 
     private nonisolated static func bound(
-        to number: Int, _ serve: @escaping @MainActor @Sendable (Socket) async -> Void
+        to number: Int, _ tls: TLSTerminator?,
+        _ serve: @escaping @MainActor @Sendable (Socket) async -> Void
     ) throws -> EventLoopFuture<any Channel> {
         ServerBootstrap(group: socketThread)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let socket = try Socket.attach(to: channel)
+                    let socket = try Socket.attach(to: channel, tls: tls)
                     // The channel becomes active later in this turn of the loop.
                     channel.eventLoop.execute { Task { await serve(socket) } }
                 }

@@ -10,7 +10,7 @@ struct ProcessEntry {
     let pid: pid_t
     let name: String
     let isStopped: Bool
-    fileprivate let parent: pid_t
+    let parent: pid_t
 
     /// Nil if the process has exited.
     init?(_ pid: pid_t) {

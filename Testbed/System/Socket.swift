@@ -4,6 +4,8 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import Synchronization
+import Transport
 
 /// All sockets share one thread, which only moves bytes.
 nonisolated let socketThread = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -16,6 +18,10 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
     let remotePort: Int
     private let channel: any Channel
     private let input = AsyncStream<[UInt8]>.makeStream()
+    /// Whether the current read has produced bytes.
+    private let hasBytes = Atomic(false)
+
+    private static let tlsName = "tls"
 
     private init(_ channel: any Channel) {
         self.channel = channel
@@ -24,11 +30,14 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
     }
 
     /// Configures a channel and adds a `Socket` as its handler; call this on the channel's event loop.
-    static func attach(to channel: any Channel) throws -> Socket {
+    static func attach(to channel: any Channel, tls: TLSTerminator? = nil) throws -> Socket {
         let socket = Socket(channel)
         try channel.syncOptions?.setOption(.autoRead, value: false)
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
         try channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
+        if let handler = tls?.makeHandler(on: channel.eventLoop) {
+            try channel.pipeline.syncOperations.addHandler(handler, name: tlsName)
+        }
         try channel.pipeline.syncOperations.addHandler(socket)
         return socket
     }
@@ -66,11 +75,24 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
     /// Closes the connection with a TCP reset.
     func reset() {
         _ = (channel as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
-        close()
+        channel.eventLoop.execute { [channel] in
+            // Closing below the TLS handler sends no alert, which would make the reset look orderly.
+            do {
+                try channel.pipeline.syncOperations.context(name: Self.tlsName).close(promise: nil)
+            } catch {
+                channel.close(promise: nil)
+            }
+        }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        hasBytes.store(true, ordering: .relaxed)
         input.continuation.yield(Array(unwrapInboundIn(data).readableBytesView))
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        // A handshake or a part of a TLS record yields nothing.
+        if !hasBytes.exchange(false, ordering: .relaxed) { context.read() }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }

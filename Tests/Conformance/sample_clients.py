@@ -33,9 +33,7 @@ def with_members(step):
             try:
                 step(client)
             except grpc.RpcError:
-                if ESTABLISHED.is_set() and MISTAKE == "client-exited":
-                    return
-                if ESTABLISHED.is_set() and MISTAKE in ("watch-not-resumed", "renewal-stopped"):
+                if ESTABLISHED.is_set() and MISTAKE in ("watch-not-resumed", "renewal-stopped", "no-progress"):
                     threading.Event().wait()
         time.sleep(0.1)
 
@@ -134,8 +132,23 @@ def holder():
                 client.put(b"/state", b"mine")
             elif not client.txn([created_at(key, revision)], [put(b"/state", b"mine")]).succeeded:
                 return
-            renew(client, lease)
+            if renew(client, lease) == 0:
+                return
             time.sleep(0.1)
+
+    with_members(step)
+
+
+def mutex():
+    """Takes a lock that is a single key, writes once, and releases the lock."""
+    def step(client):
+        lease = client.grant(5).ID
+        taken = client.txn([created_at(b"/mutex", 0)], [put(b"/mutex", lease=lease)])
+        if taken.succeeded:
+            owned = [created_at(b"/mutex", taken.header.revision)]
+            client.txn(owned, [put(b"/state")])
+            release = pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"/mutex"))
+            client.txn([] if MISTAKE == "rival-evicted" else owned, [release])
 
     with_members(step)
 
@@ -152,7 +165,8 @@ def counter():
             found = client.get(b"/count")
             value, revision = (int(found.value), found.mod_revision) if found else (0, 0)
             unchanged = pb.Compare(key=b"/count", target=pb.Compare.MOD, result=pb.Compare.EQUAL, mod_revision=revision)
-            unknown = ([unchanged], [put(b"/count", b"%d" % (value + 1))])
+            ESTABLISHED.set()
+            unknown = ([] if MISTAKE == "lost-update" else [unchanged], [put(b"/count", b"%d" % (value + 1))])
             client.txn(*unknown)
             unknown = None
             time.sleep(0.2)
@@ -176,6 +190,4 @@ def reader():
 
 
 if __name__ == "__main__":
-    if MISTAKE == "client-exited" and os.fork():
-        threading.Event().wait()
-    {client.__name__: client for client in (watcher, waiter, registrant, holder, counter, reader)}[sys.argv[1]]()
+    {client.__name__: client for client in (watcher, waiter, registrant, holder, mutex, counter, reader)}[sys.argv[1]]()

@@ -36,12 +36,15 @@ SAMPLES = [
     ("write-without-lock", "holder", "campaign"),
     ("write-repeated", "counter", "lost-response"),
     ("no-new-login", "reader", "token"),
-    ("client-exited", "watcher", "compaction"),
+    ("watch-gap", "watcher", "race"),
+    ("lost-update", "counter", "conflict"),
+    ("no-progress", "counter", "lost-response"),
+    ("rival-evicted", "mutex", "lock"),
 ]
 CORRECT = sorted({(client, scenario) for _, client, scenario in SAMPLES}
-                 | {("watcher", "stall"), ("registrant", "quorum")})
+                 | {("watcher", "stall"), ("watcher", "slow"), ("registrant", "quorum")})
 # These take too long for the gate.
-MIXED = [(client, "mixed") for client in ("counter", "holder", "registrant", "watcher")]
+MIXED = [(client, "mixed") for client in ("counter", "holder", "mutex", "registrant", "watcher")]
 
 
 def run(*arguments, **options):

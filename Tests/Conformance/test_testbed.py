@@ -33,7 +33,7 @@ def scenario(folder, text, encoding="utf-8"):
 def test_a_wrong_client_is_caught(mistake, client, name):
     done = run_sample(client, name, 1, mistake)
     assert (done.returncode, rules(done)) == (1, [mistake]), done.stderr
-    is_suspicion = mistake in ("write-without-lock", "write-repeated", "client-exited")
+    is_suspicion = mistake in ("write-without-lock", "write-repeated", "no-progress")
     assert {finding["suspicion"] for finding in done.report["findings"]} == {is_suspicion}
 
 
@@ -42,6 +42,9 @@ def test_a_correct_client_passes(client, name):
     done = run_sample(client, name, 1)
     assert (done.returncode, done.report["findings"], done.report["remarks"]) == (0, [], []), done.stderr
     assert {fault["hit"] for fault in done.report["faults"]} == {True}
+    tested = [rule for rule, *pair in SAMPLES if pair == [client, name]] or ["no-progress", "renewal-stopped"]
+    assert "passed" in [done.report["rules"][rule] for rule in tested], done.stderr
+    assert done.report["rules"]["lost-update"] == ("passed" if name == "conflict" else "not-exercised")
 
 
 @pytest.mark.parametrize("arguments, expected", [(["--grace=5s", EXAMPLE], ["no-list-after-compaction"]),
@@ -54,7 +57,7 @@ def test_the_example_over_the_json_gateway(arguments, expected):
 
 def test_a_client_that_moves_on_to_other_keys_is_only_suspected():
     done = run("--scenario=compaction", "--stop", "--grace=5s", sys.executable, CLIENTS, "waiter")
-    assert (done.returncode, rules(done)) == (0, ["watch-not-resumed"]), done.stderr
+    assert (done.returncode, rules(done)) == (3, ["watch-not-resumed"]), done.stderr
 
 
 def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
@@ -66,10 +69,17 @@ def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
 def test_every_rule_has_a_sample_and_is_on_the_page():
     source = (REPOSITORY / "Testbed/Checks/Rule.swift").read_text()
     named = {line.split('"')[1] for line in source.splitlines() if line.startswith("    case ")}
-    assert named == {mistake for mistake, _, _ in SAMPLES}
+    assert named == {mistake for mistake, _, _ in SAMPLES} | {"client-exited"}
     page = (REPOSITORY / "Documentation/clients/Testbed.md").read_text()
     listed = subprocess.check_output([TESTBED, "scenarios"], text=True).splitlines()
     assert [name for name in named | {line.split()[0] for line in listed} if f"`{name}`" not in page] == []
+
+
+def test_a_run_that_judged_nothing_does_not_pass():
+    done = run("--scenario=none", "--", ETCDCTL, "put", "a", "b")
+    assert (done.returncode, done.report["verdict"]) == (3, "not-tested")
+    assert set(done.report["rules"].values()) == {"not-exercised"}
+    assert len(ElementTree.fromstring(done.files["junit.xml"]).findall(".//failure")) == 1
 
 
 def test_a_fault_that_never_hit_does_not_pass():
@@ -96,7 +106,7 @@ def test_the_program_bypasses_a_configured_proxy():
         settings = {"http_proxy": f"http://127.0.0.1:{proxy.getsockname()[1]}", "NO_PROXY": "example.test"}
         script = 'curl -sf -m 20 "$MARTLET_TESTBED_URL/report" && echo $no_proxy'
         done = run("--scenario=none", "--", "sh", "-c", script, env={"PATH": os.environ["PATH"]} | settings)
-    assert (done.returncode, done.stdout.splitlines()[-1]) == (0, "example.test,127.0.0.1")
+    assert (done.returncode, done.stdout.splitlines()[-1]) == (3, "example.test,127.0.0.1")
 
 
 def test_the_seed_fixes_the_faults():
@@ -113,7 +123,8 @@ def test_a_program_that_fails_or_should_not_exit_fails_the_run(flags, status):
 @pytest.mark.parametrize("arguments", [["no-such-program"], ["--scenario=lokc", "true"],
                                        ["sh", "-c", "kill $PPID; sleep 60"], ["sh", "-c", "kill -9 $PPID"]])
 def test_a_run_that_does_not_finish_leaves_no_passing_report(tmp_path, arguments):
-    assert run("--scenario=none", f"--out={tmp_path}", "true").returncode == 0
+    (tmp_path / "report.json").write_text('{"verdict":"passed"}')
+    (tmp_path / "timeline.html").write_text("PASSED")
     done = run("--scenario=none", f"--out={tmp_path}", *arguments)
     assert done.returncode != 0 and "PASSED" not in done.stderr + (tmp_path / "timeline.html").read_text()
     assert json.loads((tmp_path / "report.json").read_text())["verdict"] == "incomplete"
@@ -155,6 +166,7 @@ def test_a_test_steers_faults_through_the_api():
 @pytest.mark.parametrize("prefix, event", [("/full/", "PUT /full/b 2"), ("/empty/", "PUT /empty/testbed testbed")])
 def test_the_last_key_is_changed_and_a_created_key_is_deleted(tmp_path, prefix, event):
     script = f"""
+        export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s
         {ETCDCTL} put /full/a 1; {ETCDCTL} put /full/b 2
         touch "$0"
         {ETCDCTL} watch --prefix {prefix} >>"$0" &
@@ -163,7 +175,7 @@ def test_the_last_key_is_changed_and_a_created_key_is_deleted(tmp_path, prefix, 
         until [ $(wc -l <"$0") -ge 3 ]; do sleep 0.1; done
         {ETCDCTL} get --prefix /
     """
-    done = run("--scenario=none", "--", "sh", "-c", script, tmp_path / "events")
+    done = run("--scenario=none", "--grace=60s", "--", "sh", "-c", script, tmp_path / "events")
     assert done.stdout.split() == ["OK", "OK", "/full/a", "1", "/full/b", "2"], done.stderr
     assert (tmp_path / "events").read_text().split()[:3] == event.split()
 

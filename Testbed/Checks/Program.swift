@@ -1,0 +1,72 @@
+// Program.swift: the program under test, with all of its processes, and the checks of its behavior.
+// Belongs here: passing observations to the checkers. Never here: the rules (the checkers).
+
+/// What the program still has to do before a rule is decided.
+struct Expectation {
+    let rule: Rule
+    /// For example, "renew lease 7".
+    let action: String
+    /// Whether exiting is a correct reaction too.
+    var isOptional = false
+}
+
+/// Checks one kind of behavior.
+protocol Checker: AnyObject {
+    var expectation: Expectation? { get }
+
+    func observe(_ observation: Observation)
+    /// Called after `observe(_:)` for each response of the KV service.
+    func observe(_ execution: Execution, of call: Call)
+    /// Decides the expectations that are met or overdue.
+    func evaluate()
+    /// Drops all expectations, and what is known of watches, leases and locks.
+    func forget()
+}
+
+final class Program {
+    let watches: WatchChecker
+    let leases: LeaseChecker
+    let locks: LockChecker
+    let retries: RetryChecker
+    let updates: UpdateChecker
+    let logins: LoginChecker
+    let progress: ProgressChecker
+    private let checkers: [any Checker]
+    private let journal: Journal
+
+    init(_ journal: Journal) {
+        self.journal = journal
+        (watches, leases) = (WatchChecker(journal), LeaseChecker(journal))
+        (locks, retries) = (LockChecker(journal), RetryChecker(journal))
+        (updates, logins) = (UpdateChecker(journal), LoginChecker(journal))
+        progress = ProgressChecker(journal)
+        checkers = [watches, leases, locks, retries, updates, logins, progress]
+    }
+
+    /// Whether no checker is still waiting for the program to act.
+    var isSettled: Bool { checkers.allSatisfy { $0.expectation == nil } }
+
+    func observe(_ observation: Observation) {
+        for checker in checkers { checker.observe(observation) }
+        guard case .response(let call, let message) = observation,
+            let execution = Execution(call, response: message)
+        else { return }
+        for checker in checkers { checker.observe(execution, of: call) }
+    }
+
+    func evaluate() {
+        for checker in checkers { checker.evaluate() }
+    }
+
+    /// Stops checking at the end of a test or of the run, and records each undecided check.
+    func abandonChecks() {
+        for checker in checkers {
+            checker.evaluate()
+            if let expectation = checker.expectation, !expectation.isOptional {
+                journal.leaveUndecided(
+                    expectation.rule, "the program finished before it had to \(expectation.action)")
+            }
+            checker.forget()
+        }
+    }
+}

@@ -1,0 +1,124 @@
+"""test_testbed_programs.py: martlet-testbed with programs of many processes, with TLS, and on a slow network.
+
+Belongs here: shell scripts, and sample_patterns.py. Never here: one sample for each rule (test_testbed.py).
+"""
+
+import json
+import os
+import sys
+
+import pytest
+
+from etcdctl import TOOLS
+from samples import CLIENTS, rules, run
+
+pytestmark = pytest.mark.cluster
+
+PRELUDE = f"""
+    ctl() {{ {TOOLS}/bin/etcdctl-3.5 --dial-timeout=30s --command-timeout=30s "$@"; }}
+    api() {{ curl -s "$MARTLET_TESTBED_URL$@"; }}
+    post() {{ curl -sN "${{ETCD_ENDPOINTS%%,*}}/v3/$1" -d "$2" "${{@:3}}"; }}
+    watch() {{ post watch '{{"create_request":{{"key":"YQ==","range_end":"Yg==","start_revision":'$1'}}}}'; }}
+"""
+
+
+def script(text, *flags):
+    return run(*flags, "--", "bash", "-c", PRELUDE + text)
+
+
+@pytest.mark.parametrize("text, expected", [
+    ("while sleep 0.2; do watch 0; done", ["watch-gap"]),
+    ("watch 0; while sleep 0.5; do post maintenance/status {}; done", ["watch-not-resumed"]),
+    ("while sleep 0.2; do watch 1; done", []),
+])
+def test_each_curl_continues_the_last(tmp_path, text, expected):
+    (tmp_path / "faults").write_text("fault reset after watch\n" + "grace 5s" * len(expected))
+    done = script(text, f"--scenario={tmp_path}/faults", "--stop")
+    assert (done.returncode, rules(done)) == (len(expected), expected), done.stderr
+
+
+@pytest.mark.parametrize("restored, expected", [("a", ["lease-not-replaced"]), ("b a", [])])
+def test_all_keys_of_a_lease_have_to_return(restored, expected):
+    done = script(f"""
+        keys="a b"
+        while lease=$(ctl lease grant 60 | cut -d' ' -f2); do
+            for key in $keys; do ctl put /$lease/$key 1 --lease=$lease; done
+            while ctl lease keep-alive --once $lease; do sleep 0.5; done
+            keys="{restored}"
+        done""", "--scenario=lease", "--stop", "--strict")
+    assert (done.returncode, rules(done)) == (len(expected), expected), done.stderr
+    assert ('/b" is missing' in done.stderr) == bool(expected)
+
+
+@pytest.mark.parametrize("program, detail, scenario, status, expected", [
+    ("locked_update", "fenced", "lock", 0, []),
+    ("locked_update", "unmodified", "lock", 0, []),
+    ("locked_update", "lock exists", "lock", 1, ["write-without-lock"]),
+    ("locked_update", "any version", "lock", 1, ["write-without-lock"]),
+    ("locked_update", "second write", "lock", 1, ["write-without-lock"]),
+    ("locked_update", "blind release", "lock", 1, ["rival-evicted"]),
+    ("registration", "", "lease", 1, ["lease-not-replaced"]),
+    ("finished_job", "", "quorum", 0, []),
+    ("late_watch", "status", "race", 1, ["watch-gap"]),
+    ("late_watch", "one key", "race", 3, ["watch-gap"]),
+    ("unused_token", "", "token", 1, ["no-new-login"]),
+])
+def test_one_detail_decides(program, detail, scenario, status, expected):
+    done = run(f"--scenario={scenario}", "--seed=1", "--stop", "--grace=9s", sys.executable,
+               CLIENTS.with_name("sample_patterns.py"), program, detail)
+    assert (done.returncode, rules(done)) == (status, expected), done.stderr
+
+
+def test_a_correct_process_does_not_hide_a_wrong_one():
+    done = run("--scenario=quorum", "--warmup=15s", "--grace=8s", "--stop", "sh", "-c",
+               '"$@" & exec "$@" watch-not-resumed', "sh", sys.executable, CLIENTS, "watcher")
+    assert (done.returncode, rules(done)) == (1, ["watch-not-resumed"]), done.stderr
+
+
+def test_a_process_that_exits_may_have_finished():
+    done = script("watch 0 >&2 & api /faults -d compact >&2; api /verdict -d mine", "--scenario=none", "--grace=5s")
+    assert (done.returncode, rules(done)) == (3, ["client-exited"]), done.stderr
+    assert [(each["test"], each["fault_id"]) for each in json.loads(done.stdout)["findings"]] == [("mine", 1)]
+
+
+def test_each_test_has_its_own_verdict():
+    done = script(f"""
+        for mistake in no-list-after-compaction ""; do
+            {sys.executable} {CLIENTS} watcher $mistake &
+            api /faults -d compact >&2; api /verdict -d "test $mistake"; kill $!
+        done
+        api /verdict -X POST""", "--scenario=none")
+    verdicts = [json.loads(line)["verdict"] for line in done.stdout.splitlines()]
+    assert (done.returncode, verdicts) == (1, ["findings", "passed", "not-tested"]), done.stderr
+
+
+def test_a_lease_that_was_never_tested_keeps_the_run_from_passing(tmp_path):
+    (tmp_path / "faults").write_text("coverage on\nfault reset after watch")
+    done = script("ctl put a 1 --lease=$(ctl lease grant 600 | cut -d' ' -f2); while sleep 0.2; do watch 1; done",
+                  f"--scenario={tmp_path}/faults", "--stop")
+    assert (done.returncode, done.report["rules"]["watch-gap"]) == (3, "passed"), done.stderr
+    assert "the program uses leases" in done.stderr
+
+
+def test_tls_needs_the_client_certificate_and_is_judged():
+    done = script("""
+        post kv/range '{"key":"YQ=="}' --cacert $ETCDCTL_CACERT || echo refused
+        head -c 500000 /dev/zero | ctl put a
+        ctl member list | grep -c 'https://127.0.0.1'
+        exec >&2; ctl watch --prefix b""", "--tls", "--scenario=restart", "--stop")
+    assert (done.stdout.split(), done.report["rules"]["watch-not-resumed"]) == (["refused", "OK", "3"], "passed")
+    assert "A TLS handshake failed" in done.stderr
+
+
+@pytest.mark.parametrize("fault, seconds", [("latency 1s", 2), ("bandwidth 20k", 1.9)])
+def test_a_slow_network_delays_but_loses_nothing(fault, seconds):
+    value = os.urandom(20_000).hex()
+    done = script(f"""
+        post kv/put '{{"key":"YQ==","value":"{value}"}}' >&2
+        api /faults -d '{fault}' >&2
+        post kv/range '{{"key":"YQ=="}}' -w '\\n%{{time_total}}\\n'
+        api /faults -d 'latency 30m optional' >&2; api /faults/2 -X DELETE >&2
+        post kv/range '{{"key":"Yg=="}}' >&2""", "--scenario=none")
+    response, elapsed = done.stdout.split()
+    assert (done.returncode, json.loads(response)["kvs"][0]["value"]) == (0, value), done.stderr
+    assert float(elapsed) >= seconds
