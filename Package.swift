@@ -225,7 +225,7 @@ let package = Package(
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
-            path: "Testbed", exclude: ["C", "Examples"],
+            path: "Testbed", exclude: ["C", "Examples", "pytest"],
             swiftSettings: strict + [.defaultIsolation(MainActor.self)]),
         .target(
             name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support",

@@ -11,6 +11,7 @@ cp -r "$ROOT/Packaging/debian" "$ROOT/Deploy" "$WORK/martlet"
 (cd "$ROOT" && xargs -a Packaging/debian/martlet.docs cp --parents -t "$WORK/martlet")
 cp "$MARTLET" "$WORK/martlet/martlet"
 cp "$TESTBED" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
+tar -C "$ROOT/Testbed" --exclude=__pycache__ -c pytest | tar -C "$WORK/martlet" -x
 "$ROOT/Packaging/manual.py" "$RUNNABLE" "$WORK/martlet"
 cd "$WORK/martlet"
 copyright >debian/copyright

@@ -27,6 +27,7 @@ END
 sed 's|$lib/program|$lib/testbed|' "$place/martlet" >"$place/martlet-testbed"
 chmod 755 "$place"/martlet{,-testbed}
 cp "$ROOT/Testbed/Examples/watcher.py" "$place"
+tar -C "$ROOT/Testbed" --exclude=__pycache__ -c pytest | tar -C "$place" -x
 cp "$ROOT/Deploy/kubectl-martlet" "$place"
 "$ROOT/Packaging/manual.py" "$RUNNABLE" "$place"
 copyright >"$place/copyright"

@@ -45,6 +45,7 @@ def test_the_package_has_a_server_that_serves(tmp_path: Path):
         client.put(b"k", b"v")
         assert client.get(b"k").value == b"v"
     example = tmp_path / "root/usr/share/doc/martlet/examples/watcher.py"
+    assert (example.parent / "pytest/martlet_testbed/py.typed").exists()
     assert "passed" in run(tmp_path / "root/usr/bin/martlet-testbed", "run", "--scenario=compaction", "--stop", "--",
                            "python3", example, "--fixed").lower()
 

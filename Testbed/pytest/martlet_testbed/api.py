@@ -1,0 +1,84 @@
+"""api.py: a client of martlet-testbed's HTTP API.
+
+Belongs here: faults and verdicts. Never here: starting the testbed (__init__.py).
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+from contextlib import closing
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+
+
+class TestbedError(Exception):
+    """The testbed could not start, has stopped, or refused a request."""
+
+    __test__ = False
+
+
+@dataclass(frozen=True)
+class Finding:
+    rule: str
+    suspicion: bool
+    evidence: list[str]
+
+
+def _request(url: str, method: str, path: str, body: str = "") -> Any:
+    try:
+        with closing(http.client.HTTPConnection(url.removeprefix("http://"), timeout=None)) as connection:
+            connection.request(method, path, body.encode())
+            document = json.load(connection.getresponse())
+    except (OSError, http.client.HTTPException) as error:
+        raise TestbedError(f"martlet-testbed has stopped: {error}") from error
+    if "error" in document:
+        raise TestbedError(document["error"])
+    return document
+
+
+@dataclass(frozen=True)
+class Fault:
+    _url: str
+    id: int
+
+    def wait(self) -> list[Finding]:
+        """Waits until the fault is over and the program is judged, and returns the findings of this fault."""
+        found = _request(self._url, "GET", f"/faults/{self.id}")["findings"]
+        return [Finding(each["rule"], each["suspicion"], each["evidence"]) for each in found]
+
+    def remove(self) -> None:
+        """Ends `latency`, `bandwidth` or `race`."""
+        _request(self._url, "DELETE", f"/faults/{self.id}")
+
+
+class Testbed:
+    """A running cluster of three members."""
+
+    __test__ = False
+
+    def __init__(self, environment: dict[str, str], test_name: str) -> None:
+        self._test_name = test_name
+        self.environment = environment
+        self.endpoints = environment["ETCD_ENDPOINTS"].split(",")
+        self.direct_endpoints = environment["MARTLET_TESTBED_DIRECT"].split(",")
+        self.host, self.port = environment["ETCD_HOST"], int(environment["ETCD_PORT"])
+        self._url = environment["MARTLET_TESTBED_URL"]
+        self._checked_count = 0
+
+    def inject(self, fault: str) -> Fault:
+        """Starts a fault such as "kill last 2s", and returns once it is in effect or waits for its trigger."""
+        return Fault(self._url, _request(self._url, "POST", "/faults", fault)["id"])
+
+    def check(self) -> None:
+        """Waits for all faults, and fails the test unless the program was judged and has passed."""
+        report = _request(self._url, "POST", "/verdict", self._test_name)
+        self._checked_count += len(report["faults"])
+        if report["verdict"] != "passed" and (report["faults"] or report["findings"]):
+            summary = report["summary"].strip()
+            pytest.fail(f"{summary.splitlines()[-1]}\n\n{summary}", pytrace=False)
+
+    def has_unchecked_faults(self) -> bool:
+        return len(_request(self._url, "GET", "/report")["faults"]) > self._checked_count
