@@ -13,10 +13,10 @@ extension Disk {
         defer { buffer.deallocate() }
         for offset in stride(from: 0, to: size, by: chunkBytes) {
             let count = Int(min(size - offset, UInt64(chunkBytes)))
-            let (front, back) = (buffer.prefix(count), buffer.suffix(count))
-            guard try left.read(into: .init(rebasing: front), at: offset) == count,
-                try right.read(into: .init(rebasing: back), at: offset) == count,
-                let start = buffer.baseAddress, memcmp(start, start + back.startIndex, count) == 0
+            let (lower, upper) = (buffer.prefix(count), buffer.suffix(count))
+            guard try left.read(into: .init(rebasing: lower), at: offset) == count,
+                try right.read(into: .init(rebasing: upper), at: offset) == count,
+                let start = buffer.baseAddress, memcmp(start, start + upper.startIndex, count) == 0
             else { return false }
         }
         return true
