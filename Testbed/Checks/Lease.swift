@@ -18,6 +18,7 @@ final class Lease {
     let granted = Moment.now
     var ttl: UInt64 = 0
     var renewed = Moment.now
+    var renewalCount = 0
     /// The connection of the grant or of the latest renewal.
     var connection: Connection
     /// Whether the program has ever tried to renew the lease.
@@ -51,7 +52,7 @@ final class Lease {
 
     /// The lease's history as sentences for a finding's evidence.
     var history: [String] {
-        let verb = isKeptAlive && renewed.since(granted) > 1000 ? "renewed" : "was granted"
+        let verb = renewalCount > 0 ? "renewed" : "was granted"
         return [
             "At \(renewed.text) it \(verb) \(name) for \(durationText(ttl)).",
             interruption.map { "At \($0.time.text) \($0.what)." },

@@ -117,7 +117,7 @@ final class LeaseChecker: Checker {
                 if old.keys.isEmpty { retire(old) } else { old.isRenewing = false }
             }
         }
-        if call.method == .leaseGrant || self[response.id] == nil {
+        if call.method == .leaseGrant || self[response.id] == nil && leases.count < Self.leasesMax {
             let idle = leases.indices.filter { leases[$0].troubledSince == nil }
             if idle.count >= Self.leasesMax {
                 leases.remove(at: idle.first { !leases[$0].isKeptAlive } ?? idle[0])
@@ -127,6 +127,7 @@ final class LeaseChecker: Checker {
         guard let lease = self[response.id] else { return }
         (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
         guard call.method == .leaseKeepAlive, lease.revokedByTestbed == nil else { return }
+        lease.renewalCount += 1
         if lease.interruption?.isDirect == true { journal.pass(.renewalStopped) }
         (lease.isKeptAlive, lease.isRenewing, lease.interruption) = (true, true, nil)
     }
@@ -265,11 +266,12 @@ final class LeaseChecker: Checker {
         } else if lease.restoredCount > 0 {
             reportLostKeys(of: lease)
         } else {
+            // A single renewal may have been meant to extend the lease just once.
             let end =
                 "After \(journal.graceText) with a healthy cluster, it had neither renewed nor replaced it."
             journal.reportOmission(
                 .renewalStopped, in: lease.connection.client, lease.history + [end],
-                isSuspicion: hasMovedOn(from: lease))
+                isSuspicion: hasMovedOn(from: lease) || lease.renewalCount == 1)
         }
         return true
     }

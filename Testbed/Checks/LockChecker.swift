@@ -21,6 +21,9 @@ final class LockChecker: Checker {
         init(_ name: LockKey, _ client: Client) { (self.name, self.client) = (name, client) }
     }
 
+    /// Bounds the cost of each request.
+    private static let locksMax = 200
+
     private let journal: Journal
     /// Oldest first.
     private var locks: [Lock] = []
@@ -138,7 +141,10 @@ final class LockChecker: Checker {
 
     private func acquire(in call: Call) {
         guard let name = call.lock else { return }
-        locks = locks.suffix(200).filter { $0.name.key != name.key } + [Lock(name, call.client)]
+        locks =
+            locks.suffix(Self.locksMax).filter { $0.name.key != name.key } + [
+                Lock(name, call.client)
+            ]
         journal.test.features.insert(.locks)
     }
 
@@ -159,7 +165,9 @@ final class LockChecker: Checker {
             return
         }
         for key in locks.map({ $0.name.key }) + takenOver
-        where execution.read(key) || call.compares(key) || call.deletes(key) {
+        where execution.read(key) || call.compares(key)
+            || call.deletes(key) && held().contains(where: { $0.key == key })
+        {
             provenLocks.insert(key)
         }
         let (own, keys, lost) = (locks(of: call), guardedKeys(of: call), lostLocks(of: call))
@@ -192,6 +200,15 @@ final class LockChecker: Checker {
 
     private func fenced(_ call: Call, after lost: [Lock]) {
         guard !lost.isEmpty else { return }
+        let needsRival = call.txn?.compare.allSatisfy { condition in
+            condition.result == .greater && takenOver.isEmpty
+                && lost.contains { $0.name.key == condition.key && $0.name.queue == nil }
+        }
+        if needsRival == true, call.leases.isEmpty {
+            journal.leaveUndecided(
+                .writeWithoutLock,
+                "a write required only that the lock exists, which `expire after lock` tests")
+        }
         journal.pass(.writeWithoutLock)
         fencedKeys.formUnion(call.writtenKeys)
         for lock in lost { lock.fencedAt = lock.fencedAt ?? .now }
@@ -246,7 +263,9 @@ final class LockChecker: Checker {
                 "At \(Moment.now.text) it \(isDelete ? "deleted" : "overwrote") that key.",
             ]
             // A key that was created like a lock may be a registration, which only its owner writes.
-            journal.report(.rivalEvicted, in: call.client, evidence, isSuspicion: !isDelete)
+            journal.report(
+                .rivalEvicted, in: call.client, evidence,
+                isSuspicion: !isDelete || !provenLocks.contains(key) && call !== delayed?.call)
             takenOver.remove(key)
         }
     }

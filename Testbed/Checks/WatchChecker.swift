@@ -1,5 +1,5 @@
 // WatchChecker.swift: checks that a client learns of the changes that the testbed makes to watched keys.
-// Belongs here: that check, and the diagnosis of a missed change. Never here: making changes (Injector.swift).
+// Belongs here: following watches and reads. Never here: the decisions (WatchChecker+Diagnosis.swift).
 // A client has learned of a change once it has received its event, or has read the key at that revision or later.
 
 import Calls
@@ -8,7 +8,7 @@ import EtcdResponses
 import SimulationShared
 
 final class WatchChecker: Checker {
-    private struct Change {
+    struct Change {
         let key: Bytes
         let revision: Int64
         /// The watch that is expected to deliver the change.
@@ -31,17 +31,20 @@ final class WatchChecker: Checker {
 
     /// Bounds the cost of each message; older watches are kept only if a change concerns them.
     private static let watchesMax = 200
+    private static let readsMax = 100
 
-    private let journal: Journal
+    let journal: Journal
     /// The live watches and those that ended since the last fault began, oldest first.
-    private var watches: [Watch] = []
+    private(set) var watches: [Watch] = []
     /// By stream, the create requests without a response.
     private var requests: [ObjectIdentifier: [WatchCreateRequest]] = [:]
     /// The latest reads of each range since the last fault began.
-    private var reads: [KeyBounds: [(revision: Int64, client: Client, time: Moment)]] = [:]
-    private var changes: [Change] = []
-    private var isAfterRestore = false
+    private(set) var reads: [KeyBounds: [(revision: Int64, client: Client, time: Moment)]] = [:]
+    private(set) var changes: [Change] = []
+    private(set) var isAfterRestore = false
     private var windows = WatchWindows()
+    /// The ranges whose values the program needs, so that a list of only their keys does not bring it up to date.
+    private var listedWithValues: Set<KeyBounds> = []
     /// Changes that were made in a window, by the keys that the program is about to watch.
     private var early: [KeyBounds: (time: Moment, change: (Watch) -> Change)] = [:]
 
@@ -57,7 +60,7 @@ final class WatchChecker: Checker {
         }
     }
 
-    private static func rule(testedBy change: Change) -> Rule {
+    static func rule(testedBy change: Change) -> Rule {
         switch change.fault?.kind {
         case .compact: .noListAfterCompaction
         case .restore: .futureRevision
@@ -81,7 +84,10 @@ final class WatchChecker: Checker {
         for watch in watches { watch.delivered = 0 }
     }
 
-    func forget() { (watches, reads, changes, windows, early) = ([], [:], [], WatchWindows(), [:]) }
+    func forget() {
+        (watches, reads, changes, windows, early) = ([], [:], [], WatchWindows(), [:])
+        listedWithValues = []
+    }
 
     // MARK: windows
 
@@ -202,66 +208,24 @@ final class WatchChecker: Checker {
             windows.record(
                 WatchWindows.View(
                     bounds: bounds, revision: revision, client: call.client, isList: true))
+            if request.keysOnly, listedWithValues.contains(bounds) { continue }
+            if !request.keysOnly, bounds.end != .single { listedWithValues.insert(bounds) }
             let isInOrder = request.sortTarget == .key && request.sortOrder != .descend
             if response.more, isInOrder, let last = response.kvs.last {
                 bounds = KeyBounds(start: request.key, end: .before(Bytes(last.key.array + [0])))
             }
-            reads[bounds] = reads[bounds, default: []].suffix(100) + [(revision, call.client, .now)]
+            // A truncated list in another order shows nothing about the keys that it leaves out.
+            let parts =
+                response.more && !isInOrder
+                ? response.kvs.map { KeyBounds(start: $0.key, end: .single) } : [bounds]
+            for part in parts {
+                reads[part] =
+                    reads[part, default: []].suffix(Self.readsMax) + [(revision, call.client, .now)]
+            }
         }
     }
 
     // MARK: evaluating
-
-    private func readTimes(of change: Change) -> [Moment] {
-        reads.filter { $0.key.contains(change.key) }.values.joined()
-            .filter { $0.revision >= change.revision && change.concerns($0.client) }.map { $0.time }
-    }
-
-    private func isLearned(_ change: Change) -> Bool {
-        !readTimes(of: change).isEmpty
-            || watches.contains {
-                $0.bounds.contains(change.key) && $0.start <= change.revision
-                    && change.revision <= $0.delivered && change.concerns($0.call.client)
-            }
-    }
-
-    /// The watch that a change was made for, followed by the watches that replaced it.
-    private func lineage(_ change: Change) -> [Watch] {
-        let first = change.watch
-        return [first]
-            + watches.filter {
-                $0.created > first.created && $0.bounds.contains(change.key)
-                    && (first.isBroken || $0.bounds == first.bounds)
-                    && change.concerns($0.call.client)
-            }
-    }
-
-    /// Whether a watch starts above every revision seen since a restore, which a lagging member cannot explain.
-    private func waitsForLostRevision(_ watch: Watch) -> Bool {
-        guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
-        let seen =
-            reads.values.joined().map { $0.revision }
-            + watches.filter { !$0.startsInFuture }.map { $0.delivered }
-        return watch.delivered < watch.start && seen.allSatisfy { $0 < watch.start - 1 }
-    }
-
-    /// Whether the client has learned of the change, and will also learn of the next one.
-    private func hasRecovered(from change: Change) -> Bool {
-        guard isLearned(change) else { return false }
-        // A program that keeps reading the key has switched to polling.
-        let times = readTimes(of: change)
-        if let time = times.max(), time.since(change.time) > journal.grace / 2,
-            !journal.wasDisturbed(since: time),
-            times.count > 2
-        {
-            return true
-        }
-        // A candidate watches the holder's key only until a read shows that the lock is free.
-        if journal.test.isLock(change.watch.bounds) {
-            return true
-        }
-        return lineage(change).last.map { !$0.isBroken && !waitsForLostRevision($0) } ?? true
-    }
 
     func evaluate() {
         early = early.filter { $0.value.time.age < journal.grace }
@@ -284,63 +248,4 @@ final class WatchChecker: Checker {
         (reads, isAfterRestore) = ([:], false)
     }
 
-    private func diagnose(_ change: Change) {
-        let (all, first) = (lineage(change), change.watch)
-        let last = all.last ?? first
-        let begin = [change.view?.text ?? first.text, change.text]
-        let unread = "It did not read the key within \(journal.graceText)."
-        func report(_ rule: Rule, _ evidence: [String]) {
-            // A read of one key may have nothing to do with a watch of many.
-            journal.report(
-                rule, in: last.call.client, begin + evidence,
-                isSuspicion: change.view?.bounds.covers(first.bounds) == false, under: change.fault)
-        }
-        if !isLearned(change), let next = all.first(where: { $0.start > change.revision }) {
-            if next.startsInFuture {
-                let behind = "The cluster was then only at revision \(next.headerRevision)."
-                report(.futureRevision, [next.text, behind, unread])
-            } else if let refused = all.first(where: { $0.end?.cause == .compacted }) {
-                report(.noListAfterCompaction, [refused.text, next.text, unread])
-            } else {
-                report(.watchGap, [next.text, unread])
-            }
-        } else if waitsForLostRevision(last) {
-            let end =
-                "It read the key, but kept that watch, although the cluster was at revision \(last.headerRevision)."
-            report(.futureRevision, [last.text, end])
-        } else if last.isBroken || last.end != nil && last.bounds.end != .single {
-            var end = [
-                "After \(journal.graceText) with a healthy cluster, it had no watch of the key."
-            ]
-            if let time = readTimes(of: change).max() {
-                end.append(
-                    "It did read the key at \(time.text); if it is only slow, raise --grace.")
-            }
-            // The client may have canceled the watch while disconnected, so a move to other keys is only a suspicion.
-            let known = Set(watches.filter { $0.created <= change.time }.map { $0.bounds })
-            let other = watches.first { !known.contains($0.bounds) }
-            if let other {
-                end.append("It may have finished with it, and moved on to \(other.bounds.text).")
-            }
-            journal.reportOmission(
-                .watchNotResumed, in: last.call.client,
-                begin + (last === first ? [] : [last.text]) + end,
-                isSuspicion: other != nil || !last.isBroken
-                    || last.bounds.end == .single && isLearned(change))
-        } else {
-            journal.leaveUndecided(
-                Self.rule(testedBy: change), "no watch delivered the change to \(change.key.text)")
-        }
-    }
-
-    /// For each change that the program has not learned of, the newest watch that should deliver it, with evidence.
-    var stuckWatches: [(watch: Watch, evidence: [String])] {
-        changes.filter { !isLearned($0) }.map { change in
-            let watch = lineage(change).last ?? change.watch
-            return (
-                watch,
-                [change.watch.text, change.text] + (watch === change.watch ? [] : [watch.text])
-            )
-        }
-    }
 }

@@ -52,6 +52,6 @@ struct WatchWindows {
                 .max { $0.time < $1.time }
         }
         return newest { $0.bounds.covers(bounds) }
-            ?? newest { bounds.covers($0.bounds) && $0.isList && $0.time.age < .seconds(3) }
+            ?? newest { bounds.covers($0.bounds) && $0.isList && $0.time.age < .seconds(10) }
     }
 }

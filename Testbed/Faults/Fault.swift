@@ -31,6 +31,9 @@ enum FaultKind: String, CaseIterable {
     /// Whether it stays in effect beside other faults.
     var isBackground: Bool { [.race, .latency, .bandwidth].contains(self) }
 
+    /// Whether it can act on the very request that triggers it.
+    var isArmedInAdvance: Bool { [.drop, .rival, .conflict].contains(self) }
+
     /// Whether it can make a read or a write fail.
     var disruptsRequests: Bool {
         [.reset, .blackhole, .drop, .kill, .freeze, .partition, .quorum].contains(self)

@@ -13,7 +13,10 @@ extension Injector {
         if fault.kind != .race { try await slowDown(fault) }
         try await wait(atMost: fault.duration ?? .max) {
             // Without a duration, the slow network is a condition under which the program has to work.
-            if fault.kind != .race, fault.duration != nil { journal.lastDisturbance = .now }
+            if fault.kind != .race, fault.duration != nil, journal.cause?.kind.isBackground == true
+            {
+                journal.lastDisturbance = .now
+            }
             if !journal.isFaultActive, isSettled {
                 try await cluster.admin.deleteCreatedKeys()
             }
@@ -30,7 +33,7 @@ extension Injector {
     private func slowDown(_ fault: Fault) async throws {
         proxy.slowdown.faults.append(fault)
         program.progress.interrupt(by: fault)
-        guard !journal.isFaultActive else { return }
+        guard active?.began ?? .never == .never else { return }
         journal.cause = fault
 
         program.leases.interrupt { _ in true }

@@ -98,7 +98,10 @@ extension Injector {
             try await restart(others)
             // A client that has resumed on the surviving member is checked on its new watch instead.
             let broken = watches.filter { old in
-                old.isBroken && !liveWatches.contains { $0.bounds == old.bounds }
+                old.isBroken
+                    && !liveWatches.contains {
+                        $0.bounds == old.bounds && $0.call.client === old.call.client
+                    }
             }
             try await changeKeys(of: broken + liveWatches)
         }

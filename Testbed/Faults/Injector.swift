@@ -1,5 +1,5 @@
 // Injector.swift: runs the faults one at a time, each after its trigger and after the clients have recovered.
-// Belongs here: triggers, order, targets. Never here: single faults (Injector+Network.swift and its siblings).
+// Belongs here: triggers and order. Never here: single faults (Injector+Network.swift and its siblings).
 
 import Etcd
 import Raft
@@ -33,7 +33,7 @@ final class Injector {
         }
     }
     /// The most recent call for each kind of event.
-    private var latest: [Event: Call] = [:]
+    private(set) var latest: [Event: Call] = [:]
 
     init(_ scenario: Scenario, seed: UInt64, _ cluster: Cluster, _ proxy: Proxy, _ journal: Journal)
     {
@@ -105,11 +105,11 @@ final class Injector {
             || idleSince.age > journal.grace / 3
     }
 
-    /// Ends the checks of the current test, and its standing faults; the scenario's open faults pass to the next test.
+    /// Ends the checks of the current test, and the faults it asked for; the scenario's pass to the next test.
     func endTest() {
         program.abandonChecks()
         let test = journal.test
-        for fault in test.faults where fault.isRequested && fault.kind.isBackground { end(fault) }
+        for fault in test.faults where fault.isRequested { end(fault) }
         journal.beginTest()
         journal.test.faults = test.faults.filter { $0.state != .finished && !$0.isRequested }
         test.faults.removeAll { $0.state != .finished && !$0.isRequested }
@@ -185,9 +185,9 @@ final class Injector {
         }
         do {
             // The program's recovery from this fault could hide that it has lost a race.
-            if ![.drop, .rival, .conflict].contains(fault.kind) {
+            if !fault.kind.isArmedInAdvance {
                 try await wait(atMost: 2 * journal.grace) {
-                    interceptedCount == 0 && !program.watches.isRacing
+                    interceptedCount == 0 && !journal.isChangingKeys && !program.watches.isRacing
                 }
             }
             try await inject(fault)
@@ -223,99 +223,5 @@ final class Injector {
             _ = try await find("write to a key that it had read, outside a lock") { fault.proof }
         case .race, .latency, .bandwidth: preconditionFailure("a background fault is in the queue")
         }
-    }
-
-    // MARK: targets
-
-    /// Polls `search` until it returns a target; throws `Miss` after the grace period.
-    func find<Target>(_ what: String, _ search: () -> Target?) async throws -> Target {
-        var target: Target?
-        try await wait(atMost: journal.grace) {
-            target = search()
-            return target != nil
-        }
-        guard let target else { throw Miss(reason: "the program had no \(what)") }
-        return target
-    }
-
-    /// The call that triggered the fault, and the most recent call with the same kind of event.
-    private func calls(of fault: Fault) -> [Call] {
-        [fault.call, latest[fault.event]].compactMap { $0 }
-    }
-
-    /// The open connection most closely related to the fault's trigger.
-    ///
-    /// If the trigger is the generic `request` event, a connection with a watch or keepalive stream is preferred.
-    func closestConnection(to fault: Fault) -> Connection? {
-        var calls = calls(of: fault)
-        if fault.event == .request {
-            let streams = proxy.connections.flatMap { $0.calls.values }.filter {
-                $0.method == .leaseKeepAlive
-            }
-            calls = liveWatches.map { $0.call } + streams + calls.reversed()
-        }
-        return calls.map { $0.connection }.first { $0.isOpen } ?? proxy.connections.last
-    }
-
-    func connection(for fault: Fault) async throws -> Connection {
-        try await find("open connection") { closestConnection(to: fault) }
-    }
-
-    /// The member that the program uses, even if it closes its connections after each request.
-    func member(for fault: Fault) async throws -> Member {
-        guard proxy.connections.isEmpty, let call = calls(of: fault).last,
-            call.connection.client.isAlive || call.began.age < journal.grace
-        else {
-            return try await connection(for: fault).member
-        }
-        return call.connection.member
-    }
-
-    func watch(for fault: Fault) async throws -> Watch {
-        try await find("watch") { liveWatches.first { $0.call === fault.call } ?? liveWatches.last }
-    }
-
-    var liveWatches: [Watch] { program.watches.live }
-
-    // MARK: common steps
-
-    /// The maximum watches or leases on which one fault acts, since client requests may be paused meanwhile.
-    static let targetsMax = 50
-
-    /// Marks the moment from which a fault has effects.
-    func begin(_ fault: Fault, lanes: [Int]) {
-        guard fault.began == .never else { return }
-        (fault.began, raced) = (.now, [])
-        journal.beginFault(fault, lanes: lanes)
-        if fault.kind.disruptsRequests { program.progress.interrupt(by: fault) }
-    }
-
-    /// Changes a key in a range, on all available members.
-    func change(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
-        journal.pendingWrites += 1
-        defer { journal.pendingWrites -= 1 }
-        let change = try await cluster.admin.touch(bounds)
-        if cluster.admin.created.contains(change.key) { journal.test.inventedKey = change.key }
-        journal.note("the testbed changes \(change.key.text) at revision \(change.revision)")
-        await cluster.admin.awaitReplication()
-        return change
-    }
-
-    /// Changes a key in each watch's range, expects the program to learn of the change, and returns the last revision.
-    @discardableResult
-    func changeKeys(of watches: [Watch]) async throws -> Int64 {
-        let test = journal.test
-        var changes: [KeyBounds: (key: Bytes, revision: Int64)] = [:]
-        for watch in watches.suffix(Self.targetsMax) {
-            let made =
-                if let known = changes[watch.bounds] { known } else {
-                    try await change(watch.bounds)
-                }
-            changes[watch.bounds] = made
-            if test === journal.test, journal.cause != nil {
-                program.watches.expect(made.key, at: made.revision, for: watch)
-            }
-        }
-        return changes.values.map { $0.revision }.max() ?? 0
     }
 }

@@ -41,11 +41,20 @@ def locked_update(client):
 
 
 def registration(client):
-    lease = client.grant(10).ID
+    lease = client.grant(30).ID
     client.put(b"/services/me", b"", lease=lease)
     while renew(client, lease):
         time.sleep(0.3)
     client.put(b"/jobs/1", b"", lease=client.grant(10).ID)
+    time.sleep(600)
+
+
+def many_leases(client):
+    leases = [client.grant(300).ID for _ in range(210)]
+    for lease in leases:
+        client.put(b"/services/%d" % lease, b"", lease=lease)
+    while all(renew(client, lease) for lease in leases):
+        time.sleep(0.3)
     time.sleep(600)
 
 
@@ -81,4 +90,10 @@ def unused_token(client):
         time.sleep(0.2)
 
 
-with_members(globals()[sys.argv[1]])
+def step(client):
+    # No fault here makes a request hang, and a timeout on a busy host would change what the program does.
+    client.seconds = 60
+    globals()[sys.argv[1]](client)
+
+
+with_members(step)

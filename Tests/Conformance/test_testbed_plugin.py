@@ -19,14 +19,15 @@ SUITE = f"""
 import os, subprocess, sys, pytest
 
 @pytest.fixture
-def watcher(testbed, mistake):
+def fault(testbed, mistake):
+    fault = testbed.inject("compact after watch")
     with subprocess.Popen([sys.executable, "{CLIENTS}", "watcher", mistake]) as process:
-        yield
+        yield fault
         process.kill()
 
 @pytest.mark.parametrize("mistake", ["no-list-after-compaction", ""])
-def test_watcher(testbed, watcher):
-    testbed.inject("compact")
+def test_watcher(fault, mistake):
+    assert "".join(finding.rule for finding in fault.wait()) == mistake
 
 @pytest.mark.testbed("--grace=1s")
 def test_idle(testbed):

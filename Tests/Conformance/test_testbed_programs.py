@@ -64,19 +64,34 @@ def test_all_keys_of_a_lease_have_to_return(restored, expected):
     ("unused_token", "", "token", 1, ["no-new-login"]),
 ])
 def test_one_detail_decides(program, detail, scenario, status, expected):
-    done = run(f"--scenario={scenario}", "--seed=1", "--stop", "--grace=9s", sys.executable,
+    done = run(f"--scenario={scenario}", "--seed=1", "--stop", sys.executable,
                CLIENTS.with_name("sample_patterns.py"), program, detail)
     assert (done.returncode, rules(done)) == (status, expected), done.stderr
 
 
-def test_a_correct_process_does_not_hide_a_wrong_one():
-    done = run("--scenario=quorum", "--warmup=15s", "--grace=8s", "--stop", "sh", "-c",
-               '"$@" & exec "$@" watch-not-resumed', "sh", sys.executable, CLIENTS, "watcher")
+def test_more_leases_than_are_followed_hide_no_bug(tmp_path):
+    (tmp_path / "faults").write_text("fault expire after keepalive 420")
+    done = run(f"--scenario={tmp_path}/faults", "--stop", sys.executable, CLIENTS.with_name("sample_patterns.py"),
+               "many_leases", "")
+    assert (done.returncode, rules(done)) == (1, ["lease-not-replaced"]), done.stderr
+
+
+def test_a_forgotten_fault_spares_the_next_test():
+    done = script("api /faults -d 'drop after write' >&2; api /forget -X POST >&2; ctl put a 1", "--scenario=none")
+    assert (done.stdout, done.report["verdict"]) == ("OK\n", "fault-missed")
+
+
+def test_a_correct_process_does_not_hide_a_wrong_one(tmp_path):
+    (tmp_path / "faults").write_text("fault quorum after watch 2 last 4s")
+    done = run(f"--scenario={tmp_path}/faults", "--stop", "sh", "-c", 'echo $$; "$@" & exec "$@" watch-not-resumed',
+               "sh", sys.executable, CLIENTS, "watcher")
     assert (done.returncode, rules(done)) == (1, ["watch-not-resumed"]), done.stderr
+    assert all(each["client"].endswith(f"[{done.stdout.strip()}]") for each in done.report["findings"])
 
 
 def test_a_process_that_exits_may_have_finished():
-    done = script("watch 0 >&2 & api /faults -d compact >&2; api /verdict -d mine", "--scenario=none", "--grace=5s")
+    done = script("api /faults -d 'compact after watch' >&2; watch 0 >&2; api /verdict -d mine", "--scenario=none",
+                  "--grace=5s")
     assert (done.returncode, rules(done)) == (3, ["client-exited"]), done.stderr
     assert [(each["test"], each["fault_id"]) for each in json.loads(done.stdout)["findings"]] == [("mine", 1)]
 
@@ -84,8 +99,9 @@ def test_a_process_that_exits_may_have_finished():
 def test_each_test_has_its_own_verdict():
     done = script(f"""
         for mistake in no-list-after-compaction ""; do
+            id=$(api /faults -d 'compact after watch' | cut -c7)
             {sys.executable} {CLIENTS} watcher $mistake &
-            api /faults -d compact >&2; api /verdict -d "test $mistake"; kill $!
+            api /faults/$id >&2; api /verdict -d "test $mistake"; kill $!
         done
         api /verdict -X POST""", "--scenario=none")
     verdicts = [json.loads(line)["verdict"] for line in done.stdout.splitlines()]
