@@ -173,7 +173,9 @@ def test_openssl_finds_the_public_cas(image: Image):
 
 
 def test_the_testbed_runs_in_the_image(machine: Machine):
-    done = machine.execute("martlet-testbed", "run", "--scenario=none", "--", "etcdctl", "put", "k", "v")
+    script = ('curl -sd "latency 50ms" $MARTLET_TESTBED_URL/faults >&2; '
+              "etcdctl --dial-timeout=30s --command-timeout=30s put k v")
+    done = machine.execute("martlet-testbed", "run", "--scenario=none", "--tls", "--", "sh", "-c", script)
     assert (done.returncode, done.stdout) == (0, "OK\n"), done.stderr
 
 
