@@ -3,6 +3,7 @@
 Belongs here: the rules, the reports, the HTTP API and the command line. Never here: many seeds (samples.py).
 """
 
+import base64
 import json
 import os
 import signal
@@ -163,21 +164,26 @@ def test_a_test_steers_faults_through_the_api():
     assert (done.returncode, report["verdict"]) == (0, "passed")
 
 
-@pytest.mark.parametrize("prefix, event", [("/full/", "PUT /full/b 2"), ("/empty/", "PUT /empty/testbed testbed")])
+@pytest.mark.parametrize("prefix, event", [("/full/", "/full/b 2"), ("/empty/", "/empty/testbed testbed")])
 def test_the_last_key_is_changed_and_a_created_key_is_deleted(tmp_path, prefix, event):
+    """It watches with curl, because etcdctl exits if a busy host leaves its member without a leader."""
+    start, end = (base64.b64encode(key.encode()).decode() for key in (prefix, prefix[:-1] + "0"))
+    request = json.dumps({"create_request": {"key": start, "range_end": end}})
     script = f"""
         export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s
         {ETCDCTL} put /full/a 1; {ETCDCTL} put /full/b 2
+        curl -s $ETCD_HOST:$ETCD_PORT/v3/kv/range -d '{{"key":"YQ=="}}' >&2
         touch "$0"
-        {ETCDCTL} watch --prefix {prefix} >>"$0" &
+        curl -sN $ETCD_HOST:$ETCD_PORT/v3/watch -d '{request}' >>"$0" &
         curl -s "$MARTLET_TESTBED_URL/faults" -d 'stall last 1s' >&2
         curl -s "$MARTLET_TESTBED_URL/faults/1" >&2
-        until [ $(wc -l <"$0") -ge 3 ]; do sleep 0.1; done
+        for _ in $(seq 300); do grep -q events "$0" && break; sleep 0.1; done
         {ETCDCTL} get --prefix /
     """
     done = run("--scenario=none", "--grace=60s", "--", "sh", "-c", script, tmp_path / "events")
     assert done.stdout.split() == ["OK", "OK", "/full/a", "1", "/full/b", "2"], done.stderr
-    assert (tmp_path / "events").read_text().split()[:3] == event.split()
+    changed = json.loads((tmp_path / "events").read_text().splitlines()[1])["result"]["events"][0]["kv"]
+    assert [base64.b64decode(changed[field]).decode() for field in ("key", "value")] == event.split()
 
 
 def processes_in(folder):

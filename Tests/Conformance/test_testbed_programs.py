@@ -121,7 +121,7 @@ def test_tls_needs_the_client_certificate_and_is_judged():
         post kv/range '{"key":"YQ=="}' --cacert $ETCDCTL_CACERT || echo refused
         head -c 500000 /dev/zero | ctl put a
         ctl member list | grep -c 'https://127.0.0.1'
-        exec >&2; ctl watch --prefix b""", "--tls", "--scenario=restart", "--stop")
+        while sleep 0.2; do ctl watch --rev=1 --prefix b >&2; done""", "--tls", "--scenario=restart", "--stop")
     assert (done.stdout.split(), done.report["rules"]["watch-not-resumed"]) == (["refused", "OK", "3"], "passed")
     assert "A TLS handshake failed" in done.stderr
 
