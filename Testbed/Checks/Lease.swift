@@ -19,6 +19,8 @@ final class Lease {
     var ttl: UInt64 = 0
     var renewed = Moment.now
     var renewalCount = 0
+    /// When the program last asked for a renewal.
+    var requested = Moment.now
     /// The connection of the grant or of the latest renewal.
     var connection: Connection
     /// Whether the program has ever tried to renew the lease.

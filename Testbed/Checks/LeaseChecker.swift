@@ -128,6 +128,12 @@ final class LeaseChecker: Checker {
         (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
         guard call.method == .leaseKeepAlive, lease.revokedByTestbed == nil else { return }
         lease.renewalCount += 1
+        // The program may have just timed out on a renewal that a fault has delayed, so it needs to send another.
+        if lease.interruption != nil, lease.requested.age > Self.inFlight / 2,
+            journal.wasDisturbed(since: lease.requested)
+        {
+            return
+        }
         if lease.interruption?.isDirect == true { journal.pass(.renewalStopped) }
         (lease.isKeptAlive, lease.isRenewing, lease.interruption) = (true, true, nil)
     }
@@ -230,6 +236,7 @@ final class LeaseChecker: Checker {
     private func use(_ lease: Lease, in call: Call) {
         if call.method == .leaseKeepAlive {
             (lease.isKeptAlive, lease.isRenewing, lease.connection) = (true, true, call.connection)
+            lease.requested = .now
             if lease.hasNewKeys { newestWork = max(newestWork, lease.granted) }
         }
         guard let notifiedAt = lease.notifiedAt, notifiedAt.age > Self.inFlight else { return }
