@@ -74,8 +74,9 @@ final class LockChecker: Checker {
 
     /// The keys that a call writes, other than those of locks.
     private func dataKeys(of call: Call) -> [Bytes] {
-        call.writtenKeys.filter { key in
-            call.lock == nil && !takenOver.contains(key) && !locks.contains { $0.name.key == key }
+        guard call.lock == nil else { return [] }
+        return call.writtenKeys.filter { key in
+            !takenOver.contains(key) && !locks.contains { $0.name.key == key }
         }
     }
 
@@ -117,11 +118,13 @@ final class LockChecker: Checker {
             // The lock and election services create the key at once, but respond only when it is the oldest.
             if call.txn == nil { acquire(in: call) }
         case (.ended(let call, let ending), .lock), (.ended(let call, let ending), .campaign):
-            if ending != .status(.ok) { release { $0.key == call.lock?.key } }
+            if ending != .status(.ok), let lock = call.lock { release { $0.key == lock.key } }
         case (.request(let call, _), .unlock), (.request(let call, _), .resign):
-            release { $0.key == call.releasedKey }
+            let key = call.releasedKey
+            release { $0.key == key }
         case (.request(_, let message), .leaseRevoke):
-            release { $0.lease == LeaseRevokeRequest(valid: message)?.id }
+            let id = LeaseRevokeRequest(valid: message)?.id
+            release { $0.lease == id }
         case (.response(_, let message), .leaseKeepAlive):
             if let response = DecodedLeaseResponse(valid: message), response.ttl <= 0 {
                 ended(response.id, at: response.revision)

@@ -9,8 +9,6 @@ final class RetryChecker: Checker {
         let call: Call
         let revision: Int64
         let keys: [Bytes]
-        /// Whether repeating the request could give another result.
-        let isConditional: Bool
         let time = Moment.now
     }
 
@@ -21,7 +19,7 @@ final class RetryChecker: Checker {
     init(_ journal: Journal) { self.journal = journal }
 
     var expectation: Expectation? {
-        lost?.isConditional == true
+        lost?.call.isConditional == true
             ? Expectation(rule: .writeRepeated, action: "handle a lost response") : nil
     }
 
@@ -29,8 +27,7 @@ final class RetryChecker: Checker {
     func dropped(_ execution: Execution, of call: Call) {
         lost = Attempt(
             call: call, revision: execution.revision,
-            keys: call.writtenKeys.filter(execution.wrote),
-            isConditional: call.isConditional)
+            keys: call.writtenKeys.filter(execution.wrote))
     }
 
     func forget() { (lost, lastValue) = (nil, nil) }
@@ -46,7 +43,7 @@ final class RetryChecker: Checker {
         let isRetry = call.txn == first.call.txn
         let result: String
         // A transaction that reads the key when its condition fails is safe to retry.
-        if isRetry, first.isConditional, execution.wrote || !hasRead {
+        if isRetry, first.call.isConditional, execution.wrote || !hasRead {
             result =
                 "it sent the same request without reading the key. "
                 + (execution.wrote
@@ -82,7 +79,7 @@ final class RetryChecker: Checker {
 
     func evaluate() {
         guard let lost, journal.isOverdue(since: lost.time) else { return }
-        if lost.isConditional { journal.pass(.writeRepeated) }
+        if lost.call.isConditional { journal.pass(.writeRepeated) }
         self.lost = nil
     }
 }

@@ -88,7 +88,7 @@ extension Injector {
         fault.call = nil
         interception = { [self] call in
             guard let key = Self.rivalKey(of: call.lock) else { return false }
-            begin(fault, lanes: [call.connection.client.lane])
+            begin(fault, lanes: [call.client.lane])
             try await cluster.admin.put(key)
             fault.call = call
             return true

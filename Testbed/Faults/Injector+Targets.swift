@@ -46,7 +46,7 @@ extension Injector {
     /// The member that the program uses, even if it closes its connections after each request.
     func member(for fault: Fault) async throws -> Member {
         guard proxy.connections.isEmpty, let call = calls(of: fault).last,
-            call.connection.client.isAlive || call.began.age < journal.grace
+            call.client.isAlive || call.began.age < journal.grace
         else {
             return try await connection(for: fault).member
         }
