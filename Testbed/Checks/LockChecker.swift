@@ -204,7 +204,7 @@ final class LockChecker: Checker {
     private func fenced(_ call: Call, after lost: [Lock]) {
         guard !lost.isEmpty else { return }
         let needsRival = call.txn?.compare.allSatisfy { condition in
-            condition.result == .greater && takenOver.isEmpty
+            (condition.result != .equal || condition.target == .version) && takenOver.isEmpty
                 && lost.contains { $0.name.key == condition.key && $0.name.queue == nil }
         }
         if needsRival == true, call.leases.isEmpty {

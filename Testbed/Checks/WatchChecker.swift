@@ -209,7 +209,7 @@ final class WatchChecker: Checker {
                 WatchWindows.View(
                     bounds: bounds, revision: revision, client: call.client, isList: true))
             if request.keysOnly, listedWithValues.contains(bounds) { continue }
-            if !request.keysOnly, bounds.end != .single { listedWithValues.insert(bounds) }
+            if !request.keysOnly { listedWithValues.insert(bounds) }
             let isInOrder = request.sortTarget == .key && request.sortOrder != .descend
             if response.more, isInOrder, let last = response.kvs.last {
                 bounds = KeyBounds(start: request.key, end: .before(Bytes(last.key.array + [0])))
