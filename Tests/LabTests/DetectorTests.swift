@@ -40,6 +40,10 @@ import Testing
 
     @Test("phi accrual waits for the mean plus the normal quantile of its threshold")
     func phi() {
+        var wide = PhiAccrualDetector(Self.configuration, threshold: 1)
+        for gap in 0..<20 { wide.observe(.leaderHeard(afterTicks: gap % 2 * 20_000)) }
+        // A mean and a deviation of 10,000, and the quantile 1.2816.
+        #expect(wide.timeouts(while: .following).election == 22_816)
         var detector = PhiAccrualDetector(Self.configuration, threshold: 3)
         #expect(detector.timeouts(while: .following).election == 1000)
         for gap in 0..<20 { detector.observe(.leaderHeard(afterTicks: gap % 2 == 0 ? 90 : 110)) }
