@@ -5,7 +5,7 @@
 /// Replaces a leader as soon as a quorum has missed it for a fixed time.
 ///
 /// A gap on one link cannot cause an election, so this detector does not adapt to gaps. A leader waits a whole election
-/// timeout before it steps down, because its own view also suffers from losses on the way back.
+/// timeout before it steps down, because lost responses also lengthen the gaps that it sees.
 public struct QuorumDetector: FailureDetector {
     private let fixed: Timeouts
     private let detectionTicks: Int
