@@ -17,7 +17,7 @@ let simulated: [Target.Dependency] = [
 ]
 
 // The server's modules, for tests of its internals.
-let parts = simulated + ["Machine", "Transport", "Diagnostics", "Server"]
+let parts = simulated + ["Machine", "Transport", "Diagnostics", "Standby", "Server"]
 
 let fuzzed: [Target.Dependency] =
     parts + [
@@ -150,6 +150,14 @@ let package = Package(
                 "CZlib", "CLZ4", "CSQLite", "Formatting",
             ],
             path: "Sources/Offline", swiftSettings: strict),
+        // Follows a source cluster. It is deterministic: the server and the tests supply time and connections.
+        .target(
+            name: "Standby",
+            dependencies: [
+                "Services", "Offline", "Settings", "Member", "Raft", "Storage", "Etcd", "Calls",
+                "Formatting",
+            ],
+            path: "Sources/Standby", swiftSettings: strict),
         // The members' health reports, and the findings that `martlet status` and the status page derive from them.
         .target(
             name: "Diagnostics", dependencies: ["Member", "Etcd", "Calls", "Formatting"],
@@ -159,7 +167,7 @@ let package = Package(
             dependencies: [
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
-                "Calls", "Query", "Formatting", "Diagnostics",
+                "Calls", "Query", "Formatting", "Diagnostics", "Standby",
                 "Etcd", "Bolt", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),

@@ -178,6 +178,14 @@ struct EndpointFlags {
         return String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
     }
 
+    /// A copy of these settings for another cluster.
+    func replacingEndpoints(with text: String) throws(CommandError) -> EndpointFlags {
+        var other = self
+        (other.urls, other.guessedURLs) = (try parse(MemberSeeds.words(of: text)), [])
+        other.allowsPlainLogin = other.urls.contains { $0.scheme == .http }
+        return other
+    }
+
     /// A copy of these settings with `url` as the only endpoint, such as a URL from the member list.
     func only(_ url: EndpointURL) -> EndpointFlags {
         var one = self

@@ -26,6 +26,7 @@ extension Diagnosis {
             ("revision", JSON(survey.newest?.revision)),
             ("desired_size", JSON(survey.newest?.desiredSize.known)),
             ("failure_detection", JSON(failureDetection)),
+            ("standby", survey.standbyJSON),
             ("members", JSON(survey.members.map(json))),
             ("leader_changes", JSON(survey.leaderChanges.map(json))),
             ("findings", JSON(findings.map(json))),
@@ -100,9 +101,9 @@ extension Diagnosis {
 
 extension Int64 {
     /// Nil for 0, which means "unknown" in a report.
-    fileprivate var known: Int64? { self > 0 ? self : nil }
+    var known: Int64? { self > 0 ? self : nil }
 
     fileprivate var milliseconds: Double? { known.map { Double($0) / 1000 } }
 
-    fileprivate var timeText: String? { known.map { Units.time(seconds: $0) } }
+    var timeText: String? { known.map { Units.time(seconds: $0) } }
 }

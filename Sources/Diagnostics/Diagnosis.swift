@@ -41,6 +41,11 @@ package struct Finding {
         case desiredSize = "desired-size"
         case noBackups = "no-backups"
         case archive
+        case standbyLag = "standby-lag"
+        case standbyStopped = "standby-stopped"
+        case standbyFlags = "standby-flags"
+        case formerSourceWritten = "former-source-written"
+        case demoted
         case loggedError = "logged-error"
     }
 
@@ -83,7 +88,7 @@ package struct Diagnosis {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
-        all += survey.archiveFindings + survey.memberFindings
+        all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) {
             let isBackupFailing = survey.reporting.contains {
@@ -109,6 +114,7 @@ package struct Diagnosis {
         guard !survey.members.isEmpty else { return .unknown }
         guard survey.tolerance >= 0, survey.refusedBatch == nil else { return .unavailable }
         if survey.leader?.report?.alarms.isEmpty == false { return .readOnly }
+        if survey.standby?.report.record.phase == .demoted { return .readOnly }
         let allFollow = survey.members.allSatisfy(survey.isFollowing)
         return allFollow && findings.allSatisfy { $0.impact == .risk } ? .healthy : .degraded
     }

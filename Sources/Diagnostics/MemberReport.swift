@@ -89,6 +89,8 @@ package struct MemberReport: FieldMessage {
     package var dataDirectory = ""
     /// The peer URLs that the member is configured with, which the member list may lack.
     package var advertisedURLs: [String] = []
+    /// Nil if the member's release knows no standbys.
+    package var standby: StandbyReport?
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
         (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
@@ -164,6 +166,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(43, &restart)
         try fields.field(44, &dataDirectory)
         try fields.field(45, &advertisedURLs)
+        try fields.field(46, &standby)
     }
 }
 

@@ -121,6 +121,9 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         "etcdserver: request timed out, waiting for the applied index took too long"
     case tooManyRequests = "etcdserver: too many requests"
     case corrupt = "etcdserver: corrupt cluster"
+    /// The cluster is a standby or was demoted; `StandbyRecord.refusal` appends which.
+    case readOnly = "etcdserver: the cluster is read-only"
+    case standbyIncomplete = "etcdserver: this standby has not finished copying its source"
     case canceled = "etcdserver: request canceled"
     case deadlineExceeded = "etcdserver: context deadline exceeded"
     /// The client's deadline expired, or a proposal timed out while no leader was known (rule G8).
@@ -155,7 +158,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .downgradeInProgress, .noDowngradeInProgress, .notLeader, .notCapable,
             .notSupportedForLearner, .rootUserNotFound, .rootRoleNotGranted, .userExists,
             .userNotFound, .roleExists, .roleNotFound, .roleNotGranted, .permissionNotGranted,
-            .authNotEnabled, .v2AuthEnabled:
+            .authNotEnabled, .v2AuthEnabled, .readOnly, .standbyIncomplete:
             .failedPrecondition
         case .compacted, .futureRevision, .leaseTTLTooLarge:
             .outOfRange

@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes, archive, scale, bundle
+    case query, format, report, changes, archive, scale, bundle, standby
 
     /// The HTTP/2 `:path` of the method.
     package var path: String {
@@ -83,6 +83,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .archive: "/martletpb.History/Archive"
         case .scale: "/martletpb.Cluster/Scale"
         case .bundle: "/martletpb.Status/Bundle"
+        case .standby: "/martletpb.Cluster/Standby"
         }
     }
 
@@ -109,7 +110,7 @@ package enum Method: Int, CaseIterable, Sendable {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
             .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
-            .archive, .scale, .bundle:
+            .archive, .scale, .bundle, .standby:
             64 << 10
         default: nil
         }

@@ -2,6 +2,7 @@
 // Belongs here: integrity checks and summary statistics. Never here: copying (StoreBuilder).
 // Source: sqlite.org/fileformat2.html 1.3 (header), sqlite.org/pragma.html#pragma_integrity_check.
 
+internal import Member
 internal import Bolt
 internal import CChecksum
 internal import Etcd
@@ -81,6 +82,7 @@ package final class MartletImage {
             guard unexpectedObjects == 0 else {
                 throw .incompatible(file: self.file.path, found: "triggers or views")
             }
+            try StandbyRecord.checkComplete(on: self.connection)
             let tables = StoreCheck(connection: self.connection)
             try tables.verifyValues()
             let lost = try tables.danglingKeyCount()
@@ -146,7 +148,9 @@ extension StateHeader {
         self.init(
             revision: try KeyReader(connection: connection).currentRevision(),
             compactedRevision: try MetaTable(connection: connection).value(.compacted) ?? -1,
-            spare: alarms.reduce(0) { $0 | 1 << Int64(min(max($1.kind, 0), 7)) },
+            spare: alarms.reduce(try StandbyRecord(storedOn: connection).access.headerBits) {
+                $0 | 1 << Int64(min(max($1.kind, 0), 7))
+            },
             format: try FormatTable(connection: connection).current())
     }
 }

@@ -36,6 +36,7 @@ package struct NewCluster: Equatable {
     /// Replaces the cluster in the tables with this one, inside the caller's transaction.
     package func write(on connection: Connection) throws(StorageError) {
         if try !Schema.isCurrent(on: connection) { try Schema.upgrade(on: connection) }
+        try StandbyRecord.checkComplete(on: connection)
         try connection.execute("DELETE FROM member; DELETE FROM removed_member")
         // Auth tokens are valid only in the cluster that issued them.
         try AuthTokenTable(connection: connection).removeAll()
@@ -44,16 +45,13 @@ package struct NewCluster: Equatable {
         let meta = MetaTable(connection: connection)
         if let parent = try StoreTimeline(storedOn: connection) {
             let revision = try KeyReader(connection: connection).currentRevision()
-            // If the old cluster was itself restored or rolled back, keep that fact: lookups by time warn about it.
-            let wasRolledBack = try ArchiveRecord(storedOn: connection).rollbackSecond > 0
-            if let earlier = wasRolledBack ? revision : try meta.value(.parentRevision) {
-                try meta.set(.earlierRestoredRevision, to: earlier)
-            }
-            try meta.set(.parentTimeline, to: Int64(bitPattern: parent.id))
-            try meta.set(.parentRevision, to: revision)
+            try parent.recordAsParent(at: revision, on: connection)
         }
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.incarnation)
+        try meta.remove(.timelineSeed)
+        // A standby's data becomes an ordinary cluster.
+        try meta.remove(.standby)
         // The desired replica count was set for the old cluster only.
         try meta.remove(.declaredMembers)
         try meta.remove(.declaredVersion)

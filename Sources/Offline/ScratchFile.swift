@@ -81,11 +81,18 @@ package final class ScratchFile {
             )
             guard count > 0 || errno == EINTR else {
                 throw .refused(
-                    "\(source) cannot be decompressed: \(String(cString: strerror(errno))). Set TMPDIR to a directory "
+                    "\(source) cannot be stored: \(String(cString: strerror(errno))). Set TMPDIR to a directory "
                         + "with enough free space")
             }
             done += max(0, count)
         }
+    }
+
+    /// The free space of the file's volume; nil if it is unknown.
+    var freeBytes: UInt64? {
+        var volume = statvfs()
+        return fstatvfs(descriptor, &volume) == 0
+            ? UInt64(volume.f_bavail) * UInt64(volume.f_frsize) : nil
     }
 
     /// Opens the current contents for reading while writing continues.

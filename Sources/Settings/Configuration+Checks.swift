@@ -41,6 +41,7 @@ extension Configuration {
         try checkFailoverTimeout()
         try checkMemoryLimit()
         try checkBackups(given)
+        try checkStandby(given)
         warnAboutLimits(in: &given)
     }
 

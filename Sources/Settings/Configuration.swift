@@ -96,6 +96,7 @@ package struct Configuration: Sendable, Equatable {
     package var quotaBackendBytes: Int64?
 
     package var backup = BackupSettings()
+    package var standby = StandbySettings()
 
     // Compaction and watches.
     package var autoCompaction = AutoCompaction.off

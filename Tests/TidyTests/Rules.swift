@@ -16,6 +16,7 @@ enum Rules {
     static let deterministicFolders = [
         "Sources/Raft", "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
         "Sources/Member", "Sources/Query", "Sources/Services", "Sources/Formatting",
+        "Sources/Standby",
         "Sources/Diagnostics", "Sources/Server/Gateway",
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",

@@ -28,7 +28,8 @@ struct HistoryCommand {
     ) { (flags) throws(CommandError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
-            session: try HistorySession(flags, sourceFlag: "source"), since: since,
+            session: try HistorySession(flags, sourceFlag: "source", connectsToSource: true),
+            since: since,
             output: try OutputFormat(flags))
         try command.run(source: flags.text("source"), flags: flags)
     }
@@ -51,11 +52,11 @@ struct HistoryCommand {
     }
 
     private mutating func run(source: String, flags: CommandFlags) throws(CommandError) {
-        if source.isEmpty, !session.namesTimeline {
+        if !session.hasSource, !session.namesTimeline {
             try listCluster()
-        } else if source.isEmpty || ArchiveCatalog.isArchive(source) {
+        } else if !session.hasSource || ArchiveCatalog.isArchive(source) {
             let (catalog, named) = try session.archive(
-                of: source.isEmpty ? try session.changes() : nil)
+                of: session.hasSource ? nil : try session.changes())
             let timeline = if let named { named } else { try catalog.newestTimeline() }
             try list(catalog, timeline, through: .max, announces: true)
         } else {
@@ -86,7 +87,8 @@ struct HistoryCommand {
     private mutating func listCluster() throws(CommandError) {
         guard let live = try session.changes({ $0.second = second }) else {
             throw .refused(
-                "this server is etcd, or Martlet 0.5.0 or earlier: name a backup with --source")
+                "this server is etcd, or Martlet 0.5.0 or earlier: name a backup or a standby with --source"
+            )
         }
         announceStart(live.earliest)
         if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {

@@ -23,7 +23,8 @@ struct KeyState {
 /// One command's view of a prefix; confined to its thread.
 final class HistorySession {
     static let sourceHelp =
-        "Backup directory or s3://BUCKET/PREFIX with a continuous backup, a backup file, or an etcd snapshot. "
+        "Backup directory or s3://BUCKET/PREFIX with a continuous backup, a backup file, an etcd snapshot, "
+        + "or the client URLs of a standby. "
         + "By default, the cluster's history is used where it reaches, and otherwise its archive."
     static let namespaceFlag = CommandFlag(
         "namespace", short: "n", default: "",
@@ -40,8 +41,18 @@ final class HistorySession {
     private let source: String
     private let sourceFlag: String
     let range: (key: Bytes, end: Bytes)
+    /// The cluster of which this one is a standby, once `changes` has told; 0 for none.
+    private var sourceClusterID: UInt64 = 0
 
-    init(_ flags: CommandFlags, sourceFlag: String) throws(CommandError) {
+    /// Whether a source names a cluster instead of a file.
+    static func isCluster(_ source: String) -> Bool {
+        ["http://", "https://", "unix://", "unixs://"].contains(where: source.hasPrefix)
+    }
+
+    /// - Parameter connectsToSource: whether a standby that the flag names takes the place of `--endpoints`.
+    init(_ flags: CommandFlags, sourceFlag: String, connectsToSource: Bool = false)
+        throws(CommandError)
+    {
         guard flags.operands.count == 1, let prefix = flags.operands.first else {
             throw .usage(
                 "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
@@ -51,15 +62,19 @@ final class HistorySession {
             throw .usage("PREFIX is not valid UTF-8: use the part before the first invalid byte")
         }
         (self.flags, self.prefix) = (flags, prefix)
-        (source, self.sourceFlag) = (flags.text(sourceFlag), sourceFlag)
-        guard !source.isEmpty || !flags.isGiven(sourceFlag) else {
+        let named = flags.text(sourceFlag)
+        let isRedirected = connectsToSource && Self.isCluster(named)
+        (source, self.sourceFlag) = (isRedirected ? "" : named, sourceFlag)
+        guard !named.isEmpty || !flags.isGiven(sourceFlag) else {
             throw .usage("--\(sourceFlag) is empty")
         }
         guard source.isEmpty || ArchiveCatalog.isArchive(source) || flags.text("timeline").isEmpty
         else {
             throw .usage("--timeline needs an archive, and \(source) is none")
         }
-        client = ClusterClient(try EndpointFlags(flags))
+        let endpoints = try EndpointFlags(flags)
+        client = ClusterClient(
+            isRedirected ? try endpoints.replacingEndpoints(with: named) : endpoints)
         // UTF-8 has no byte 0xff, so incrementing the last byte cannot overflow.
         let bytes = Array(prefix.utf8)
         range = bytes.last.map { (Bytes(bytes), Bytes(bytes.dropLast() + [$0 + 1])) } ?? ([0], [0])
@@ -80,7 +95,9 @@ final class HistorySession {
         (request.key, request.rangeEnd) = range
         return try EndpointFlags.withClientErrors { () throws(ClientError) -> ChangesResponse? in
             do throws(ClientError) {
-                return try client.attempt(.changes, request.encoded())
+                let response: ChangesResponse = try client.attempt(.changes, request.encoded())
+                sourceClusterID = response.sourceClusterID
+                return response
             } catch .refused(let status) where status.code == .unimplemented {
                 return nil
             }
@@ -97,6 +114,8 @@ final class HistorySession {
     func liveKeys(at revision: Int64) -> KeyStream {
         var request = RangeRequest.with {
             ($0.key, $0.rangeEnd, $0.revision, $0.limit) = (range.key, range.end, revision, 32)
+            // A standby's past revisions must be readable while its source is down.
+            $0.serializable = sourceClusterID != 0
         }
         var (page, isLast): ([WireKeyValue], Bool) = ([], false)
         return { [client] () throws(CommandError) in
@@ -141,6 +160,7 @@ final class HistorySession {
     ///
     /// - Parameter isOffline: whether to read only the source and not contact the cluster, which may be lost.
     func state(at point: HistoryPoint?, isOffline: Bool = false) throws(CommandError) -> KeyState {
+        if Self.isCluster(source) { return try standbyState(at: point, isOffline: isOffline) }
         var live =
             isOffline
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
@@ -148,6 +168,9 @@ final class HistorySession {
         var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
         var mayBeDiscarded = false
         if case .time(let second) = point?.kind, var found = live {
+            if found.sourceClusterID != 0, found.latest == found.revision {
+                found = try confirm(found, at: second)
+            }
             try allowForSkew(of: &found, at: second)
             live = found
             if let reason = found.discardedPeriod(at: second) {
@@ -185,6 +208,36 @@ final class HistorySession {
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+    }
+
+    /// Returns a state of the standby that the flag names, or of its archive.
+    private func standbyState(at point: HistoryPoint?, isOffline: Bool) throws(CommandError)
+        -> KeyState
+    {
+        let standby = try HistorySession(flags, sourceFlag: sourceFlag, connectsToSource: true)
+        guard let live = try standby.changes() else {
+            throw .refused("\(source) is not a Martlet cluster")
+        }
+        let state = try standby.state(at: point ?? HistoryPoint(revision: live.revision))
+        let isOwn = try isOffline ? true : header().clusterID == live.sourceClusterID
+        let note = isOwn ? "" : ", which did not follow this cluster, or only before a restore"
+        return KeyState(
+            revision: state.revision, description: "\(state.description) at \(source)\(note)",
+            keys: state.keys)
+    }
+
+    /// Looks up a time after a standby's last change again, once the standby has reached its source's revision.
+    private func confirm(_ live: ChangesResponse, at second: Int64) throws(CommandError)
+        -> ChangesResponse
+    {
+        do throws(CommandError) {
+            _ = try header()
+        } catch {
+            throw .refused(
+                "the standby may lack changes from before that time (\(error)). For its newest state, name revision "
+                    + "\(live.revision)")
+        }
+        return try changes { $0.second = second } ?? live
     }
 
     /// Refuses to resolve a time from the cluster's history if changes from that time may have been discarded.

@@ -18,7 +18,7 @@ struct UndoCommand {
                 Puts the keys under PREFIX back as they were at a point in time. It prints the plan and asks, then
                 writes one revision for each key, so watches and caches follow. It leaves alone existing keys that have
                 a live lease, Kubernetes objects whose finalizers it would bypass or cannot read, and keys that change
-                after the plan was made; the exit status is then 1. With a file as the source it works against etcd too.
+                after the plan was made; the exit status is then 1. With --from it works against etcd too.
                 Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 0, takesMoreFiles: true,

@@ -1,6 +1,8 @@
 // ExportCommand.swift: writes a snapshot file that etcdutl can restore, for a rollback to etcd.
 // Belongs here: finding the store. Never here: etcd's records (EtcdExporter.swift).
 
+internal import Etcd
+internal import Server
 internal import Bolt
 internal import Member
 internal import Offline
@@ -18,6 +20,7 @@ enum ExportCommand {
                 SOURCE is the data directory of a stopped member, or a scheduled backup. For a running member,
                 use "etcdctl snapshot save" instead. All revisions, leases, users, roles and alarms are kept,
                 except a NOSPACE alarm that would clear automatically.
+                SOURCE can be the directory or s3://BUCKET/PREFIX of a continuous backup, with --to.
                 SOURCE can also be k8s-dqlite or kine data, in any form that "martlet import" reads.
                 etcd's snapshot format cannot hold API v2 keys. --v2 writes them as JSON, in the format of
                 "GET /v2/keys?recursive=true", including hidden keys. With --v2, SOURCE can also be an etcd data
@@ -27,7 +30,11 @@ enum ExportCommand {
             flags: [
                 CommandFlag("output", default: "", "Output file. It must not exist yet."),
                 CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
-                ImportCommand.logFolder,
+                CommandFlag(
+                    "to", default: "",
+                    "The point of a continuous backup: \(HistoryPoint.acceptedFormats), or \"now\"."
+                ),
+                ArchiveCatalog.timelineFlag, ImportCommand.logFolder,
             ] + KineOptions.flags),
         run: run)
 
@@ -38,6 +45,19 @@ enum ExportCommand {
         let isV2 = try flags.boolean("v2")
         guard !target.isEmpty || options.isDryRun || isV2 else {
             throw .usage("--output is required")
+        }
+        if let point = try HistoryPoint("to", of: flags) {
+            try options.rejectIfSet()
+            try flags.refuse(["v2", "source-wal-dir"], "cannot be used with --to")
+            return try export(
+                archive: source, at: point, timeline: flags.text("timeline"), to: target)
+        }
+        try flags.refuse(["timeline"], "requires --to")
+        guard !source.hasPrefix("s3://"),
+            !InputFile.isDirectory("\(source)/\(ArchiveLocation.folder)")
+        else {
+            throw .usage(
+                "\(source) is a continuous backup: name a point with --to, such as --to=now")
         }
         let isDirectory = InputFile.isDirectory(source)
         let member = isDirectory ? nil : try MemberDatabase.lock(source)
@@ -64,6 +84,23 @@ enum ExportCommand {
         try withMember(in: source) { (connection) throws(CommandError) in
             try export(connection, from: source, to: OutputFile(target, disk: PosixDisk()))
         }
+    }
+
+    private static func export(
+        archive source: String, at point: HistoryPoint, timeline: String, to path: String
+    ) throws(CommandError) {
+        let output = try OutputFile(path, disk: PosixDisk())
+        var catalog = try ArchiveLocation.open(source)
+        let named = try catalog.timeline(named: timeline)
+        let target = try catalog.resolve(point, on: named)
+        Console.printLine("exporting \(point.explanation(revision: target.revision))")
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: path)
+        _ = try rebuild.run(to: target)
+        let image = try rebuild.image()
+        try image.verify()
+        try export(image.connection, from: source, to: output)
+        Console.printLine("for \"etcdutl snapshot restore\", \(RevisionBump.advice)")
     }
 
     private static func exportV2(
@@ -170,7 +207,8 @@ enum ExportCommand {
         let target = output.path
         let exporter = EtcdExporter(connection)
         let total = try withStorageErrors(in: source) { () throws(StorageError) in
-            try StoreCheck(connection: connection).changeCount()
+            try StandbyRecord.checkComplete(on: connection)
+            return try StoreCheck(connection: connection).changeCount()
         }
         // Every change is read twice.
         let progress = Progress("exporting", total: UInt64(2 * total))

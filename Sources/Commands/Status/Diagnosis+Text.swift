@@ -14,6 +14,7 @@ extension Diagnosis {
             survey.members.isEmpty
             ? [] : TextTable.lines([Self.titles] + survey.members.map(row)) + [""]
         lines.append("Verdict: \(verdict)")
+        if let standby = survey.standbyText { lines.append("Standby: \(standby)") }
         if let newest = survey.newest, let failureDetection {
             lines.append(
                 "Desired size: \(newest.desiredSize > 0 ? "\(newest.desiredSize)" : "not set")")

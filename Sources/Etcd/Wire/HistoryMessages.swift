@@ -53,6 +53,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var restoredRevision: Int64 = 0
     /// The highest revision at which an earlier timeline may have been restored or rolled back; 0 if none was.
     package var earlierRestoredRevision: Int64 = 0
+    /// The cluster of which this one is a standby; 0 for none.
+    package var sourceClusterID: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -72,6 +74,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(12, &rollbackSecond)
         try fields.field(13, &restoredRevision)
         try fields.field(14, &earlierRestoredRevision)
+        try fields.field(15, &sourceClusterID)
     }
 }
 

@@ -59,12 +59,15 @@ package struct HashRequest: EmptyWireMessage, Hashable {
 package struct SnapshotRequest: FieldMessage, Hashable {
     /// Requests a SQLite file regardless of the server's snapshot format; a Martlet extension that etcd ignores.
     package var wantsSQLite = false
+    /// Requests etcd's format in the same way.
+    package var wantsEtcd = false
 
     package static var empty: Self { Self() }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
         try fields.field(20_000, &wantsSQLite)
+        try fields.field(20_001, &wantsEtcd)
     }
 }
 

@@ -104,3 +104,15 @@ package struct ReceivedWatchResponse: FieldMessage {
         try fields.field(11, &events)
     }
 }
+
+/// What a client needs of an AuthenticateResponse.
+package struct LoginToken: FieldMessage {
+    package var token = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &token)
+    }
+}

@@ -141,7 +141,8 @@ extension Archiver {
     private func finish(_ upload: BaseUpload, at context: StepContext) throws(ArchiveError) -> Bool
     {
         guard let tail = chain?.tail, tail.cursor >= upload.end.logIndex, tail.isEmpty,
-            let timeline = try reading(StoreTimeline.init(storedOn:))
+            let timeline = try reading(StoreTimeline.init(storedOn:)),
+            timeline.id == tail.chain.timeline
         else { return false }
         // Check the chain first. If the archive's volume was unmounted, the manifest would be written to the empty
         // mount point, and would declare a base complete whose pages are not there.

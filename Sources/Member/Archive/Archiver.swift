@@ -199,9 +199,15 @@ package final class Archiver {
         trustedSecond = clock.evaluate(context.clocks).second
         second = trustedSecond ?? clock.estimate(context.clocks)
         do throws(ArchiveError) {
-            if chain == nil, !isLast { try resume(at: context) }
+            let isComplete = StoreAccess(header: pages.committedState.header) != .incomplete
+            if chain == nil, !isLast, isComplete { try resume(at: context) }
             guard chain != nil else { return false }
-            let hasMoreLog = try archiveLog(at: context, isUrgent: isLast)
+            // Read the index first, so that a change of the timeline up to it cannot be missed.
+            let committed = pages.committedState.logIndex
+            if try record().timeline != chain?.name.timeline {
+                return try finishTimeline(at: context)
+            }
+            let hasMoreLog = try archiveLog(through: committed, at: context, isUrgent: isLast)
             guard !isLast, chain != nil else { return hasMoreLog }
             return try attemptBase(at: context) || removeObsoleteFiles() || hasMoreLog
         } catch .missing(let file) {
@@ -219,7 +225,9 @@ package final class Archiver {
 
     /// Records that the chain has every change up to now; called when a sole voter stops.
     package func confirmEnd(at context: StepContext) throws(ArchiveError) {
-        guard context.isSoleVoter, let chain, chain.base != nil,
+        // A standby cannot know that its source had no later changes.
+        guard context.isSoleVoter, StoreAccess(header: pages.committedState.header) == .readWrite,
+            let chain, chain.base != nil,
             chain.tail.end.hash == pages.committedState.databaseHash,
             let second = clock.evaluate(context.clocks, newest: chain.tail.end.second).second
         else { return }
@@ -229,11 +237,23 @@ package final class Archiver {
 
     // MARK: the log
 
+    /// Archives the last entries of a timeline that a standby has left, and then closes its chain.
+    private func finishTimeline(at context: StepContext) throws(ArchiveError) -> Bool {
+        let next = LogIndex(max(1, try reading(StandbyRecord.init(storedOn:)).timelineIndex))
+        if try !archiveLog(through: next.previous, at: context, isUrgent: true) {
+            suspend()
+            (ownEnd, unstartedChain) = (nil, nil)
+        }
+        return true
+    }
+
     /// Buffers new entries and writes a segment if one is due; returns true if more entries are waiting.
-    private func archiveLog(at context: StepContext, isUrgent: Bool) throws(ArchiveError) -> Bool {
-        var committed = pages.committedState.logIndex
+    private func archiveLog(through committed: LogIndex, at context: StepContext, isUrgent: Bool)
+        throws(ArchiveError) -> Bool
+    {
         #if SIMULATION
-            if ServerBug.archivesUncommitted.isPlanted { committed = LogIndex(log.lastIndex) }
+            let committed =
+                ServerBug.archivesUncommitted.isPlanted ? LogIndex(log.lastIndex) : committed
         #endif
         let isContiguous = try chain?.tail.collect(
             from: log, through: committed, bytesMax: settings.segmentBytes, clock: second)

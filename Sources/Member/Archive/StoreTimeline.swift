@@ -16,9 +16,22 @@ package struct StoreTimeline: Equatable, Sendable {
     package init?(storedOn connection: Connection) throws(StorageError) {
         let meta = MetaTable(connection: connection)
         guard let incarnation = try meta.value(.incarnation) else { return nil }
-        id = Self.id(ofIncarnation: incarnation)
+        id = Self.id(ofIncarnation: try meta.value(.timelineSeed) ?? incarnation)
         parent = UInt64(bitPattern: try meta.value(.parentTimeline) ?? 0)
         parentRevision = try meta.value(.parentRevision) ?? 0
+    }
+
+    /// Records that the database's next timeline branches from this one at `revision`.
+    package func recordAsParent(at revision: Int64, on connection: Connection) throws(StorageError)
+    {
+        let meta = MetaTable(connection: connection)
+        // If this timeline was itself restored or rolled back, keep that fact: lookups by time warn about it.
+        let wasRolledBack = try ArchiveRecord(storedOn: connection).rollbackSecond > 0
+        if let earlier = wasRolledBack ? revision : try meta.value(.parentRevision) {
+            try meta.set(.earlierRestoredRevision, to: earlier)
+        }
+        try meta.set(.parentTimeline, to: Int64(bitPattern: id))
+        try meta.set(.parentRevision, to: revision)
     }
 
     /// Derives a timeline's ID from the cluster's incarnation.

@@ -45,7 +45,8 @@ extension Method {
         case .put, .deleteRange: AccessRule(requirement: .keys, stage: .onExecution)
         // A read-only transaction bypasses the log, and is checked like a range instead.
         case .txn: AccessRule(requirement: .keys, stage: .onExecution)
-        case .compact, .format, .archive: AccessRule(requirement: .root, stage: .onExecution)
+        case .compact, .format, .archive, .standby:
+            AccessRule(requirement: .root, stage: .onExecution)
         case .watch: AccessRule(requirement: .keys, stage: .onReading)
         case .leaseGrant: AccessRule(requirement: .user, stage: .onExecution)
         case .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive:

@@ -152,9 +152,10 @@ package struct AuthMark: Equatable, Sendable {
     package var revision: UInt64 { rawValue >> 1 }
 
     private static let headerShift: Int64 = 8
+    private static let headerMask: Int64 = 1 << StoreAccess.headerShift - 1
 
     init(header: StateHeader) {
-        rawValue = UInt64(bitPattern: header.spare) >> UInt64(Self.headerShift)
+        rawValue = UInt64(header.spare & Self.headerMask) >> UInt64(Self.headerShift)
     }
 
     init(rawValue: UInt64) {
@@ -163,7 +164,8 @@ package struct AuthMark: Equatable, Sendable {
 
     /// The value for `StateHeader.spare`: this mark, with the alarm kinds in the low 8 bits.
     func spare(alarmKinds: UInt8) -> Int64 {
-        Int64(bitPattern: rawValue << UInt64(Self.headerShift)) | Int64(alarmKinds)
+        Int64(bitPattern: rawValue << UInt64(Self.headerShift)) & Self.headerMask
+            | Int64(alarmKinds)
     }
 }
 

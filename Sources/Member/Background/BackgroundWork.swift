@@ -201,21 +201,25 @@ struct BackgroundWork {
         var due = DueWork(takenFrom: self)
         guard now >= pausedUntil else { return due }
         // While the store is corrupt, no key or revision may be deleted, even by background work (Rules.md M4).
-        let isCorrupt = executor.isCorrupt || corruptAlarm == .due
+        // The tables of a standby's unfinished copy are inconsistent, and are left alone in the same way.
+        let isCopying = executor.standby.phase == .copying
+        let isFrozen = executor.isCorrupt || corruptAlarm == .due || isCopying
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
-        if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
-        if isCorrupt || isLogSpaceLow {
+        if isFrozen { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
+        if isFrozen || isLogSpaceLow {
             pauseDefragmentation(now: now)
             reclamation.nextStep = reclamation.nextStep.map { max($0, later) }
         }
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
         due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
-        if !isCorrupt { due.initialFormat = executor.initialFormat }
+        if !isFrozen || isCopying { due.initialFormat = executor.initialFormat }
         due.clearsQuotaAlarm = executor.canClearQuotaAlarm(bytesInUse: bytesInUse)
         let isLate = !keepAlivesAwaitingRevocation.isEmpty
         if nextLeaseCheck <= now, isLate || executor.leases.nextDeadline.map({ $0 <= now }) == true
         {
-            if !isCorrupt { due.expired = expiry.takeExpired(now: now, from: &executor.leases) }
+            if !isFrozen, executor.expiresLeases {
+                due.expired = expiry.takeExpired(now: now, from: &executor.leases)
+            }
             swap(&due.lateKeepAlives, &keepAlivesAwaitingRevocation)
             nextLeaseCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
@@ -245,7 +249,7 @@ struct BackgroundWork {
         }
         due.diskAlarm = diskAlarm
         diskAlarm = nil
-        if !isCorrupt {
+        if !isFrozen, executor.mayCompactAutomatically {
             due.compactTo = autoCompactor.takeDue(now: now, compacted: executor.compacted)
         }
         return due
@@ -322,7 +326,9 @@ struct BackgroundWork {
         }
         if due.clearsQuotaAlarm { try executor.clearNoSpace(.quota) }
         // A client may have compacted further in the same batch.
-        if let revision = due.compactTo, revision > executor.compacted {
+        if let revision = due.compactTo, revision > executor.compacted,
+            executor.mayCompactAutomatically
+        {
             try executor.beginCompaction(at: revision)
         }
         let connection = executor.keys.reader.connection
@@ -371,11 +377,12 @@ struct BackgroundWork {
                 responses.append(waiter.response)
                 continue
             }
-            guard !executor.isCorrupt else {
-                // No lease is revoked under the CORRUPT alarm, so fail the keepalive; etcd would block its stream.
+            guard !executor.isCorrupt, !executor.isReadOnly else {
+                // No lease is revoked in these states, so fail the keepalive; etcd would block its stream.
+                let status = executor.status(of: executor.isCorrupt ? .corrupt : .readOnly)
                 responses.append(
                     ProposedBatch.Response(
-                        to: waiter.response.origin, .failure(EtcdError.corrupt.status)))
+                        to: waiter.response.origin, .failure(status)))
                 continue
             }
             keepAlivesAwaitingRevocation.append(waiter)

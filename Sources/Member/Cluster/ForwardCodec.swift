@@ -5,7 +5,7 @@
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
-//                                   16 sibling count
+//                                   16 sibling count  17 standby
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // A round numbers the heartbeats that confirm a leader for linearizable reads. Each frame carries its sender's term and
@@ -92,6 +92,8 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isFormat = false
     /// Whether the message is an `ArchiveRequest`; it is sent as `leaseRevoke` for the same reason as a v2 command.
     var isArchive = false
+    /// Whether the message is a `StandbyRequest`, which is sent as `leaseRevoke` too.
+    var isStandby = false
     var isFence = false
     var isRetry = false
     var isBurst = false
@@ -118,6 +120,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 14: isBurst = try reader.bool(field)
             case 15: isArchive = try reader.bool(field)
             case 16: siblingCount = try reader.uint64(field)
+            case 17: isStandby = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -140,6 +143,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(14, isBurst)
         writer.bool(15, isArchive)
         writer.uint64(16, siblingCount)
+        writer.bool(17, isStandby)
     }
 }
 
@@ -192,9 +196,15 @@ extension ForwardedRequestFields {
         case .archive(let message):
             (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
             isArchive = true
+        case .standby(let message): set(message)
+        case .follow: set(StandbyRequest.with { $0.action = .obsolete })
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
         }
+    }
+
+    private mutating func set(_ request: StandbyRequest) {
+        (kind, message, isStandby) = (Kind.leaseRevoke.rawValue, Bytes(request.encoded()), true)
     }
 
     private mutating func set(_ command: AuthCommand) {
@@ -238,6 +248,7 @@ extension ForwardedRequestFields {
         if isV2 { return .v2(try V2Command(decoding: message.array)) }
         if isFormat { return .format(try FormatRequest(decoding: message.array)) }
         if isArchive { return .archive(try ArchiveRequest(decoding: message.array)) }
+        if isStandby { return .standby(try StandbyRequest(decoding: message.array)) }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }
         let bytes = message.array
         switch kind {

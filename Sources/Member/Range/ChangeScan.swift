@@ -20,6 +20,8 @@ extension ChangesResponse {
         compacted = try meta.value(.compacted) ?? 0
         restoredRevision = try meta.value(.parentRevision) ?? 0
         earlierRestoredRevision = try meta.value(.earlierRestoredRevision) ?? 0
+        let standby = try StandbyRecord(storedOn: reader.connection)
+        if standby.phase.isReadOnly { sourceClusterID = standby.sourceClusterID }
         let record = try ArchiveRecord(storedOn: reader.connection)
         (timeline, archive, rollbackSecond) = (
             record.timeline, record.location, record.rollbackSecond

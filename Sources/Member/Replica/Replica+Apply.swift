@@ -161,7 +161,10 @@ extension Replica {
         let first = publication.advance(to: revision)
         guard publication.isWatched else { return }
         do throws(StorageError) {
-            guard let events = try events(from: first) else { return skip(through: revision) }
+            // A standby's revision can jump without events. Watches then learn from the store what is compacted.
+            guard let events = try events(from: first), events.first?.record.revision.main == first,
+                events.last?.record.revision.main == revision
+            else { return skip(through: revision) }
             deliver(events, revision: revision)
         } catch {
             // Watches read these events from the history once the corruption is repaired.

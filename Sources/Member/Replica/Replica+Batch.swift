@@ -172,14 +172,15 @@ extension Replica {
     /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
     private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
-        let first = pages.tipState.header.revision + 1
+        let next = pages.tipState.header.revision + 1
+        let first = executor.batch.firstTimedRevision ?? next
         if let reading = settings.readClocks?() {
             if first <= executor.keys.revision {
                 try executor.times.record(
                     first...executor.keys.revision, reading, by: &revisionClock,
                     compacted: executor.compacted)
             } else {
-                try executor.times.check(reading, by: &revisionClock, before: first)
+                try executor.times.check(reading, by: &revisionClock, before: next)
             }
         }
         try tip.commit.run()
@@ -235,7 +236,8 @@ extension Replica {
                     to: request.origin, .message(bytes),
                     mayHaveChangedState: executor.hasChangedKeys || !request.body.changesOnlyKeys))
         } catch .refused(let error) {
-            responses.append(ProposedBatch.Response(to: request.origin, .failure(error.status)))
+            responses.append(
+                ProposedBatch.Response(to: request.origin, .failure(executor.status(of: error))))
             // A single request's writes cannot be rolled back, so the whole batch is discarded.
             guard !executor.hasChangedKeys else {
                 throw .store(.tooLarge(what: "a request that had begun to write"))

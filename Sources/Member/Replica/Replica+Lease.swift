@@ -55,7 +55,8 @@ extension Replica {
                     break
                 }
             #endif
-            let remaining = Int64(lease.deadline.since(now) / 1000)
+            let remaining =
+                executor.isReadOnly ? lease.timeToLive : Int64(lease.deadline.since(now) / 1000)
             writer.beginLeaseTimeToLiveResponse(
                 header, id: lease.id, ttl: remaining, grantedTTL: lease.timeToLive)
             guard query.keys else { break }
@@ -109,6 +110,10 @@ extension Replica {
 
     /// Restarts a lease's TTL; returns nil if the lease has expired or its TTL must first be persisted.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
+        if let executor = tip?.executor, executor.isReadOnly {
+            deliver(.failure(executor.standby.refusal), to: origin)
+            return nil
+        }
         guard let lease = tip?.executor.leases.renew(id, now: now) else {
             respondLeaseExpired(id, to: origin)
             return nil

@@ -98,13 +98,20 @@ extension Replica {
             if settings.executor.acceptedFormat > .plain {
                 try FormatTable(connection: connection).beginCluster()
             }
+            if !settings.standbySource.isEmpty {
+                let record = StandbyRecord.with {
+                    ($0.phase, $0.source) = (.copying, settings.standbySource)
+                }
+                try MetaTable(connection: connection).set(.standby, to: record.encoded())
+                header.spare = record.access.headerBits
+            }
         }
         if upgradesSchema { try Schema.upgrade(on: connection) }
         let meta = MetaTable(connection: connection)
         if try meta.value(.incarnation) == nil {
             // Set the low bit, because zero means no incarnation.
             try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
-            if let read = settings.readClocks,
+            if let read = settings.readClocks, StoreAccess(header: header) == .readWrite,
                 try meta.value(.revisionFloor) ?? 1 == header.revision
             {
                 try RevisionTimeWriter(connection: connection).recordStart(

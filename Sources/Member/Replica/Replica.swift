@@ -93,6 +93,8 @@ package final class Replica {
     let output: any ReplicaOutput
     /// Called on the leader for each expired lease, once the expiry is committed; nil if there is no observer.
     package var leaseExpired: ((LeaseExpiry) -> Void)?
+    /// Called with the number and the outcome of each `StandbyCommand`.
+    package var standbyCommandEnded: ((UInt64, RequestOutcome) -> Void)?
     var node: RaftNode
 
     var role = ReplicaRole.follower(FollowerState())
@@ -400,6 +402,7 @@ package final class Replica {
                     sequence: sequence, index: status.applied, content: outcome, sent: senderState),
                 to: member)
         case .joiner(let number): output.respond(outcome, toJoiner: number)
+        case .sourceFollower(let number): standbyCommandEnded?(number, outcome)
         case .replica: publishedMembers.endPublishing()
         case .nobody: break
         }

@@ -52,6 +52,8 @@ package struct ReplicaSettings: Sendable {
     package var hasAutomaticMembership = false
     /// The members of a new cluster; the first leader persists them.
     package var initialMembers: [MemberRow]
+    /// The source of which a new cluster becomes a standby; empty for an ordinary cluster.
+    package var standbySource = ""
 
     package init(
         identity: Identity, executor: ExecutorSettings = ExecutorSettings(),

@@ -39,6 +39,7 @@ package final class SharedStatus: Sendable {
     private let atomicLeases = Atomic<Int>(0)
     private let atomicDesiredSize = Atomic<Int>(0)
     private let atomicAlarms = Atomic<UInt8>(0)
+    private let atomicAccess = Atomic<UInt8>(0)
     private let atomicAuthMark = Atomic<UInt64>(0)
     private let atomicPages = Atomic<UInt64>(0)
     private let atomicHash = Atomic<UInt64>(0)
@@ -349,6 +350,11 @@ package final class SharedStatus: Sendable {
 
     package var isCorrupt: Bool { alarmKinds & 1 << UInt8(AlarmType.corrupt.rawValue) != 0 }
 
+    /// What the published state may serve.
+    package var access: StoreAccess {
+        StoreAccess(rawValue: atomicAccess.load(ordering: .acquiring)) ?? .incomplete
+    }
+
     /// Identifies the version of the published auth tables; when it changes, readers must reload them.
     package var authMark: AuthMark { AuthMark(rawValue: atomicAuthMark.load(ordering: .acquiring)) }
 
@@ -376,6 +382,7 @@ package final class SharedStatus: Sendable {
     func publish(_ state: StoreState, freePages: UInt32) {
         let inUse = state.pageCount - min(freePages, state.pageCount)
         atomicPages.store(UInt64(state.pageCount) << 32 | UInt64(inUse), ordering: .relaxed)
+        atomicAccess.store(StoreAccess(header: state.header).rawValue, ordering: .releasing)
         atomicHash.store(state.databaseHash, ordering: .releasing)
         atomicRevision.store(max(1, state.header.revision), ordering: .releasing)
         atomicCompacted.store(

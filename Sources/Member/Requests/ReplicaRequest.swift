@@ -25,6 +25,8 @@ package enum RequestOrigin: Hashable, Sendable {
     case member(MemberID, sequence: UInt64)
     /// A member that is about to join, identified by the number of its connection.
     case joiner(UInt64)
+    /// This member's `SourceFollower`, with the number of its command.
+    case sourceFollower(UInt64)
     /// The replica itself, which needs no response.
     case replica
     /// The outcome is discarded.
@@ -117,6 +119,10 @@ package struct ReplicaRequest: Sendable {
         case format(FormatRequest)
         /// Reads or changes the cluster's record of its backup archive.
         case archive(ArchiveRequest)
+        /// Reads or changes the phase of a standby.
+        case standby(StandbyRequest)
+        /// Applies a change of a standby's source.
+        indirect case follow(StandbyCommand)
         /// Starts online defragmentation if this member leads; no caller waits for it to finish.
         case defragment
         /// Asks for a notification once the local state may serve the reads begun before this request (Rules.md G7).

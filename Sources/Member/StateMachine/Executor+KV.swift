@@ -60,7 +60,7 @@ extension Executor {
         }
     }
 
-    private func liveRecord(of key: Bytes) throws(RequestFailure) -> KeyRecord? {
+    func liveRecord(of key: Bytes) throws(RequestFailure) -> KeyRecord? {
         let record = try storing { () throws(StorageError) in
             try key.withUnsafeBytes { (key) throws(StorageError) in
                 try keys.reader.record(of: key)

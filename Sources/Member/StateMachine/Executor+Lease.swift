@@ -51,7 +51,7 @@ extension Executor {
         try refuseIfTooLarge(lease: request.id)
         let isWhole = try deleteKeys(ofLease: request.id) { _ in !allowance.isSpent }
         guard isWhole else { throw .refused(.requestTooLarge) }
-        try end(request.id)
+        try storing { () throws(StorageError) in try end(request.id) }
         var writer = ProtoWriter()
         writer.leaseRevokeResponse(header(revision: visibleRevision))
         return writer.take()
@@ -102,8 +102,8 @@ extension Executor {
     }
 
     /// Removes a lease whose keys are deleted.
-    private func end(_ id: Int64) throws(RequestFailure) {
-        try storing { () throws(StorageError) in try leaseTable.remove(id) }
+    func end(_ id: Int64) throws(StorageError) {
+        try leaseTable.remove(id)
         leases.unshare(id)
         if let lease = leases[id] { batch.ended(lease) }
         leases.remove(id)
@@ -122,7 +122,7 @@ extension Executor {
     func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         allowance.begin()
-        guard let lease = leases[id], lease.deadline <= now else { return true }
+        guard expiresLeases, let lease = leases[id], lease.deadline <= now else { return true }
         // In the original store format (`plain`), a batch cannot span several log entries, so it needs a limit.
         let isPlain = converter.state.current == .plain
         let limit = min(
@@ -142,7 +142,7 @@ extension Executor {
                 lease: id, revision: count == 0 ? keys.revision : keys.nextRevision, keys: first,
                 keyCount: count))
         if isWhole {
-            try end(id)
+            try storing { () throws(StorageError) in try end(id) }
             return true
         }
         try storing { () throws(StorageError) in
@@ -156,7 +156,9 @@ extension Executor {
     func checkpoint(_ id: Int64) throws(RequestFailure) {
         // Skip a partly deleted lease (`persistedTimeToLive` is 0), because a checkpoint would extend it. Skip an
         // expired lease too, or each attempt to revoke it would first wait for a checkpoint entry.
-        guard let lease = leases[id], lease.persistedTimeToLive > 0, lease.deadline > now else {
+        guard !isReadOnly, let lease = leases[id], lease.persistedTimeToLive > 0,
+            lease.deadline > now
+        else {
             return
         }
         // Round up, so that a just-renewed lease is stored with its full TTL and its next renewals need no log entry.

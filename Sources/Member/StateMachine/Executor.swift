@@ -33,6 +33,8 @@ package struct ExecutorSettings: Equatable, Sendable {
     var changesPerRequestMax: Int
     /// The newest format that this member allows the cluster to use.
     package var acceptedFormat = StoreFormat.plain
+    /// Whether auto-compaction is only a standby's default, which ends with its promotion.
+    package var compactsOnlyAsStandby = false
     /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.
     var encodedBytesMin = KeyWriter.encodedBytesMin
 
@@ -85,6 +87,7 @@ package final class Executor {
     /// The default reports no reachable peer, so that risky changes are refused.
     var clusterView: () -> ClusterView = { ClusterView() }
     var compaction: CompactionMark
+    var standby: StandbyRecord
     /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     var batch = OpenBatch.none
@@ -128,6 +131,9 @@ package final class Executor {
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
         times = try RevisionTimeWriter(connection: connection)
+        standby = try StandbyRecord(storedOn: connection)
+        // The rows of an unfinished copy may be erased again, so they do not count toward the revision.
+        if standby.phase == .copying { keys.revision = try meta.value(.revisionFloor) ?? 1 }
         authRegistry = try AuthRegistry(connection: connection)
         var rowCount = 0
         func onRow() {
@@ -234,7 +240,8 @@ package final class Executor {
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
-            spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds), format: converter.state.current
+            spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds) | standby.access.headerBits,
+            format: converter.state.current
         )
     }
 
@@ -242,10 +249,13 @@ package final class Executor {
 
     func takeOperations() -> KeyOperations { batch.takeOperations() }
 
+    /// Returns a pseudorandom positive number.
+    func randomID() -> Int64 { leaseIDs.next() }
+
     /// Returns an unused lease id.
     func makeLeaseID() -> Int64 {
         while true {
-            let id = leaseIDs.next()
+            let id = randomID()
             if leases[id] == nil { return id }
         }
     }
@@ -283,6 +293,7 @@ package final class Executor {
             keys.finishRequest()
         }
         if auth.isEnabled { try authorize(body, by: principal) }
+        if isReadOnly { try refuseWrite(body) }
         guard isRetry else { return try dispatch(body, by: principal) }
         let usual = limits
         limits = usual.forRetry
@@ -319,6 +330,8 @@ package final class Executor {
         case .v2(let command): return try run(command, by: principal)
         case .format(let request): return try format(request)
         case .archive(let request): return try archive(request)
+        case .standby(let request): return try run(request)
+        case .follow(let command): return try run(command)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .moveLeader, .loginUsed, .defragment,
             .readIndex, .subscribe:
             preconditionFailure("\(body) does not go through the log")

@@ -25,6 +25,8 @@ struct OpenBatch {
     /// The deletions caused by lease expiry.
     private(set) var expiries: [LeaseExpiry] = []
     private(set) var grants: [Int64] = []
+    /// The first revision whose time is recorded, if a standby's batch has revisions of unknown age.
+    var firstTimedRevision: Int64?
 
     init(
         now: Tick, term: Term, logIndex: LogIndex, bytesInUse: Int64, isDiskFull: Bool,
@@ -53,6 +55,9 @@ struct OpenBatch {
         eventBytesLeft -= event.byteCount
         if eventBytesLeft < 0 { events = nil } else { events?.append(event) }
     }
+
+    /// Makes watches read this batch from the store.
+    mutating func dropEvents() { events = nil }
 
     mutating func takeEvents() -> [ChangeEvent]? {
         defer { events = [] }

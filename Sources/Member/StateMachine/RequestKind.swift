@@ -75,6 +75,11 @@ extension ReplicaRequest.Body {
         case .format: RequestKind(.format, [.logged, .highPriority])
         case .archive(let request):
             RequestKind(request.action.isInternal ? nil : .archive, .logged)
+        case .standby(let request):
+            RequestKind(
+                [.barrier, .obsolete].contains(request.action) ? nil : .standby,
+                [.logged, .highPriority])
+        case .follow: RequestKind(nil, [.logged, .highPriority])
         case .v2: RequestKind(nil, .logged)
         case .moveLeader: RequestKind(.moveLeader, .highPriority)
         case .defragment: RequestKind(.defragment, .highPriority)

@@ -37,7 +37,8 @@ package final class LoopReader {
         }
         return StoreView(
             revision: header.revision, compacted: header.compactedRevision,
-            authMark: AuthMark(header: header))
+            authMark: AuthMark(header: header),
+            isComplete: StoreAccess(header: header) != .incomplete)
     }
 
     /// Reads the current version of a key; returns nil if the key does not exist.
@@ -159,11 +160,19 @@ package final class LoopStore {
     }
 
     /// Returns the cluster's incarnation; 0 if none is assigned yet or the table is corrupt.
-    package func incarnation() throws(StorageError) -> UInt64 {
+    package func incarnation() throws(StorageError) -> UInt64 { try number(.incarnation) }
+
+    /// Returns the number from which the timeline's ID derives, which is the incarnation unless a standby replaced it.
+    package func timelineSeed() throws(StorageError) -> UInt64 {
+        let seed = try number(.timelineSeed)
+        return try seed == 0 ? incarnation() : seed
+    }
+
+    private func number(_ name: MetaTable.Name) throws(StorageError) -> UInt64 {
         guard pages.committedState.pageCount > 0 else { return 0 }
         do throws(StorageError) {
             return try read { (reader, _) throws(StorageError) in
-                let value = try MetaTable(connection: reader.connection).value(.incarnation)
+                let value = try MetaTable(connection: reader.connection).value(name)
                 return UInt64(bitPattern: value ?? 0)
             }
         } catch {
@@ -218,4 +227,6 @@ package struct StoreView: Equatable, Sendable {
     package var compacted: Int64
     /// Identifies the version of the auth tables in this state.
     package var authMark = AuthMark(rawValue: 0)
+    /// False while a standby copies its source, when no key may be served.
+    package var isComplete = true
 }

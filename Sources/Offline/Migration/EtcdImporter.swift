@@ -27,7 +27,7 @@ package final class EtcdImporter {
             try cluster.write(on: connection)
         }
         let floor = try copyHistory()
-        let leases = try readingSource { () throws(BoltError) in try readLeases() }
+        let leases = try readingSource { () throws(BoltError) in try source.leases() }
         let alarms = try readingSource { () throws(BoltError) in try EtcdAlarms.read(source.bolt) }
         let auth = try readingSource { () throws(BoltError) in try EtcdAuth(source.bolt) }
         try builder.write { (connection) throws(StorageError) in
@@ -102,29 +102,6 @@ package final class EtcdImporter {
         } else {
             try meta.set(.compacted, to: compacted)
         }
-    }
-
-    private func readLeases() throws(BoltError) -> [LeaseRow] {
-        var rows: [LeaseRow] = []
-        guard let cursor = try source.bolt.bucket("lease") else { return [] }
-        while try cursor.next() {
-            let lease: EtcdLease = try cursor.message("a lease")
-            let validTTLs = 1...Executor.leaseTTLMax
-            guard lease.id != 0, validTTLs.contains(lease.ttl),
-                lease.remaining <= validTTLs.upperBound
-            else {
-                throw .corrupt(
-                    page: cursor.pageNumber,
-                    reason:
-                        "lease \(lease.id) has \(lease.ttl) seconds, \(lease.remaining) of them left"
-                )
-            }
-            rows.append(
-                LeaseRow(
-                    id: lease.id, timeToLive: lease.ttl,
-                    remaining: lease.remaining > 0 ? lease.remaining : lease.ttl))
-        }
-        return rows
     }
 }
 

@@ -100,6 +100,29 @@ package final class EtcdStore {
         }
     }
 
+    func leases() throws(BoltError) -> [LeaseRow] {
+        var rows: [LeaseRow] = []
+        guard let cursor = try bolt.bucket("lease") else { return [] }
+        while try cursor.next() {
+            let lease: EtcdLease = try cursor.message("a lease")
+            let validTTLs = 1...Executor.leaseTTLMax
+            guard lease.id != 0, validTTLs.contains(lease.ttl),
+                lease.remaining <= validTTLs.upperBound
+            else {
+                throw .corrupt(
+                    page: cursor.pageNumber,
+                    reason:
+                        "lease \(lease.id) has \(lease.ttl) seconds, \(lease.remaining) of them left"
+                )
+            }
+            rows.append(
+                LeaseRow(
+                    id: lease.id, timeToLive: lease.ttl,
+                    remaining: lease.remaining > 0 ? lease.remaining : lease.ttl))
+        }
+        return rows
+    }
+
     /// Verifies every page and record, and returns summary statistics.
     package func verify(isQuiet: Bool) throws(CommandError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)

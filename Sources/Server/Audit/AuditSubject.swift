@@ -76,6 +76,8 @@ enum AuditSubject {
         case .scale: json.number("size", try DeclareMembersRequest(decoding: message).count)
         case .archive:
             json.number("action", Int64(try ArchiveRequest(decoding: message).action.rawValue))
+        case .standby:
+            json.number("action", Int64(try StandbyRequest(decoding: message).action.rawValue))
         case .changes:
             let request = try ChangesRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)

@@ -9,7 +9,7 @@ internal import Settings
 
 package enum ArchiveLocation {
     /// The archive's folder, relative to the backup directory or the bucket prefix.
-    static let folder = "archive/"
+    package static let folder = "archive/"
 
     /// Lists the archive at `text`, which names a backup directory, a bucket or the archive folder itself.
     @Sendable

@@ -190,7 +190,7 @@ struct BackupWriter {
     /// - Parameter revision: the backup's revision; nil for the current committed revision.
     private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
         let incarnation = try wrappingErrors(in: BackupError.storage) { () throws(StorageError) in
-            try LoopStore(pages: pages) { _ in }.incarnation()
+            try LoopStore(pages: pages) { _ in }.timelineSeed()
         }
         return BackupName(
             clusterID: identity.clusterID, at: .now(),

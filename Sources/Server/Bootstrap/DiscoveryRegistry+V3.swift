@@ -3,7 +3,7 @@
 // Source: etcd 3.6's v3 discovery: /_etcd/registry/TOKEN/_config/size, /_etcd/registry/TOKEN/members/ID.
 
 internal import Calls
-package import Etcd
+internal import Etcd
 internal import Member
 internal import Settings
 internal import Transport
@@ -150,17 +150,5 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
             throw .protocolError(reason: "the call returned no response")
         }
         return response
-    }
-}
-
-/// What a client needs of an AuthenticateResponse.
-package struct LoginToken: FieldMessage {
-    package var token = ""
-
-    package static var empty: Self { Self() }
-
-    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
-    {
-        try fields.field(2, &token)
     }
 }

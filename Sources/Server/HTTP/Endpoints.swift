@@ -414,6 +414,9 @@ extension RequestRouter {
         if let loop = context.status.hungLoop {
             return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
+        if linearizable, context.status.access == .incomplete {
+            return report(EtcdError.standbyIncomplete.rawValue)
+        }
         // A single-node cluster can still read while its disk is stalled, but its writes are timing out.
         if linearizable, let oldest = context.status.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
@@ -444,33 +447,4 @@ extension RequestRouter {
         }
         call.finish(.ok)
     }
-}
-
-/// A call that the member makes for itself; reports its status, and its response if that came in one piece.
-final class InternalCall: ServiceCall {
-    private let report: (RPCStatus, [UInt8]?) -> Void
-    private var response: [UInt8]?
-    private(set) var isOpen = true
-    let bufferedBytes = 0
-
-    init(_ report: @escaping (RPCStatus, [UInt8]?) -> Void) {
-        self.report = report
-    }
-
-    func finish(_ status: RPCStatus) {
-        guard isOpen else { return }
-        isOpen = false
-        report(status, response)
-    }
-
-    var credentials: Credentials { Credentials() }
-    var work: CallWork {
-        get { .none }
-        set {}
-    }
-    func send(_ message: consuming [UInt8]) { response = message }
-    func beginMessage(length: Int) {}
-    func sendPart(_ bytes: consuming [UInt8]) {}
-    func pauseReceiving() {}
-    func resumeReceiving() {}
 }

@@ -23,6 +23,7 @@ final class Metrics: Sendable {
     /// Nil if no backups are scheduled, because an alert on backup age would then fire forever.
     let backup: BackupMetrics?
     let archive: ArchiveMetrics
+    let standby: StandbyMetrics
     /// Nil if API v2 is disabled.
     let v2: V2Statistics?
     /// Indexed like the `methods` passed to the initializer.
@@ -54,6 +55,7 @@ final class Metrics: Sendable {
         restart.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
         archive = ArchiveMetrics(&registry, member: identity.memberID)
+        standby = StandbyMetrics(&registry)
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)
         identity.register(&registry)

@@ -14,12 +14,13 @@ extension ServerNode {
         guard let backupMetrics = metrics.backup else { return nil }
         let uploader = try configuration.backup.makeUploader(
             backupMetrics, logger, partBytes: configuration.memoryBudget.uploadPartBytes)
+        let isDesignatedWriter = designatedWriterCheck(configuration, identity, status)
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
             dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
             logger: logger,
             mayBeStale: { status.leader == nil || status.isStalled },
-            isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
+            isDesignatedWriter: { status.access != .incomplete && isDesignatedWriter() })
     }
 
     static func archive(

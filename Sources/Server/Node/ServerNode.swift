@@ -71,6 +71,7 @@ final class ServerNode {
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
     private let archive: ArchiveThread
+    private var standby: StandbyThread?
     private let clocks = PeerClocks()
     private let clusterFiles: ClusterFiles?
     private let statefulSet: StatefulSetWatch?
@@ -147,10 +148,14 @@ final class ServerNode {
             slowTurns: SlowTurnLogger(limit: configuration.warningApplyDuration, logger: logger),
             loop: peerGroup.next())
         ServerNode.log(opened, in: directory, logger)
-        connectComponents(sink)
+        connectComponents(sink, in: directory)
     }
 
-    private func connectComponents(_ sink: LogSink) {
+    private func connectComponents(_ sink: LogSink, in directory: DataDirectory) {
+        standby = StandbyThread(
+            configuration, identity, pages: pages, directory: directory.path, inbox: inbox,
+            metrics: metrics.standby, logger: logger)
+        member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
@@ -192,6 +197,7 @@ final class ServerNode {
             observer.restartChecker.start()
             backups?.start()
             archive.start()
+            standby?.start()
             statefulSet?.start()
         case .confirm:
             initialMemberCheck?.start(
@@ -255,6 +261,7 @@ final class ServerNode {
             if status.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
             backups?.stop()
+            standby?.stop()
             statefulSet?.stop()
             portOpener.stop(awaitsCalls: !restarts)
         case .endTurns:
@@ -402,6 +409,12 @@ final class ServerNode {
         settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
         settings.autoCompaction = configuration.autoCompaction
+        settings.standbySource = configuration.standby.source
+        if configuration.standby.hasDefaultRetention {
+            (settings.autoCompaction, settings.executor.compactsOnlyAsStandby) = (
+                .periodic(StandbySettings.retention), true
+            )
+        }
         settings.compactionBatchLimit = configuration.compactionBatchLimit
         settings.compactionSleepMilliseconds = UInt64(
             max(1, configuration.compactionSleepInterval.milliseconds))

@@ -3,11 +3,11 @@
 // Source: Rules.md M6.
 
 internal import Etcd
-internal import Member
-internal import Storage
+package import Member
+package import Storage
 
 /// A HashKV in progress, which reads everything within one SQLite transaction.
-final class HashOperation {
+package final class HashOperation {
     private static let changesPerStep = 5_000
 
     private let reader: KeyReader
@@ -21,7 +21,7 @@ final class HashOperation {
     private var hasLiveKeys = false
     /// Where `isIncluded` paused its walk back through the current key's versions; nil if no walk is paused.
     private var searchPosition: PackedRevision?
-    private var checksum = RunningChecksum()
+    package private(set) var checksum = RunningChecksum()
     private let hasher = ChangeHasher()
 
     /// Starts at the oldest change.
@@ -29,7 +29,7 @@ final class HashOperation {
     /// - Parameters:
     ///   - revision: the last revision to include; 0 or less for the current one.
     ///   - compaction: if given, the result is the hash as it was before the compaction at `revision`.
-    init(
+    package init(
         reader: KeyReader, state: StoreView, revision: Int64, compaction: CompactionHash? = nil
     ) throws(StorageError) {
         self.reader = reader
@@ -59,7 +59,7 @@ final class HashOperation {
     }
 
     /// Hashes a bounded number of changes; true when all are done.
-    func step() throws(StorageError) -> Bool {
+    package func step() throws(StorageError) -> Bool {
         let bound = reader.stepBudget
         if let liveKeyCursor {
             switch try liveKeyCursor.move(until: bound) {
@@ -98,7 +98,7 @@ final class HashOperation {
     }
 
     /// Frees the statements of a canceled operation.
-    func close() {
+    package func close() {
         liveKeyCursor?.close()
         cursor.close()
     }

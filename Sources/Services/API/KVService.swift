@@ -17,6 +17,7 @@ final class KVService {
     private let reads: LongReads
     private let txns: ReadTxns
     private let pacer: ReadPacer
+    private let barrier: SourceBarrier
 
     init(
         _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
@@ -29,9 +30,13 @@ final class KVService {
         self.leaderRequirement = leaderRequirement
         txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer
+        barrier = SourceBarrier(context, replicaClient)
     }
 
-    func abandon() { txns.abandon() }
+    func abandon() {
+        txns.abandon()
+        barrier.abandon()
+    }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -43,9 +48,14 @@ final class KVService {
 
     // MARK: reads
 
+    /// Whether the local state has every acknowledged write, so that a linearizable read need not wait.
+    private var isAlwaysCurrent: Bool {
+        context.status.leadsAsSoleVoter && context.status.access == .readWrite
+    }
+
     private func range(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in try request.validate() }
-        if request.serializable || context.status.leadsAsSoleVoter {
+        if request.serializable || isAlwaysCurrent {
             let hasRun = try pacer.runNow { () throws(CallFailure) in
                 try localRange(call, request)
             }
@@ -57,6 +67,11 @@ final class KVService {
         let read = LongRead(call: call, work: .range(request))
         call.work = .read(read)
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
+            guard context.status.access == .readWrite else {
+                return try barrier.run(call) { [self] () throws(CallFailure) in
+                    try localRange(call, request)
+                }
+            }
             if try rangeSingle(call, request) { return }
             try reads.begin(read)
         }
@@ -73,8 +88,10 @@ final class KVService {
     private func whenReadable(
         _ call: any ServiceCall, isSerializable: Bool, _ read: @escaping ReadPacer.Read
     ) throws(CallFailure) {
-        guard isSerializable || context.status.leadsAsSoleVoter else {
-            return try replicaClient.whenLinearizable(call, read)
+        guard isSerializable || isAlwaysCurrent else {
+            return try replicaClient.whenLinearizable(call) { [barrier] () throws(CallFailure) in
+                try barrier.run(call, read)
+            }
         }
         try pacer.run(call, read)
     }

@@ -32,6 +32,7 @@ extension LongReads {
             }
             return (view, refusal == .empty)
         }
+        try view.checkComplete()
         guard try !auth.isEnabled(reading: view) else {
             try auth.check(.snapshot, try auth.caller(call.credentials))
             return operation

@@ -29,6 +29,10 @@ final class MaintenanceService {
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
             .format: MethodHandler(by: replicaClient) { .format($0) },
+            .standby: MethodHandler(by: replicaClient) { (request: StandbyRequest) in
+                // A barrier needs no permission, so a client's counts as a read.
+                .standby(request.action == .barrier ? .empty : request)
+            },
             .report: MethodHandler(report), .bundle: MethodHandler(bundle),
         ]
     }
@@ -108,7 +112,9 @@ final class MaintenanceService {
     ///
     /// Without a leader it streams the local state, which may be all that can be saved after a loss of quorum.
     private func snapshot(_ call: any ServiceCall, _ request: SnapshotRequest) throws(CallFailure) {
-        let format = request.wantsSQLite ? .sqlite : context.limits.snapshotFormat
+        let format =
+            request.wantsSQLite
+            ? .sqlite : request.wantsEtcd ? .etcd : context.limits.snapshotFormat
         let read = LongRead(call: call, work: .snapshot(format))
         call.work = .read(read)
         guard context.status.leader != nil else { return try reads.begin(read) }

@@ -110,11 +110,18 @@ package final class RequestRouter {
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {
         if context.status.refusesAsLearner { try refuseOnLearner(method, message) }
+        if context.status.access == .incomplete, Self.keyReads.contains(method) {
+            throw CallFailure(.standbyIncomplete)
+        }
         if !auth.isAnonymous(method), try auth.isEnabled() {
             guard try admit(call, method, message, mayWait: mayWait) else { return }
         }
         try table[method].receive(call, method, message)
     }
+
+    private static let keyReads: [Method] = [
+        .range, .rangeStream, .watch, .leaseTimeToLive, .hashKV, .snapshot,
+    ]
 
     /// A learner serves only status, snapshots and local reads (Rules.md K8).
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {

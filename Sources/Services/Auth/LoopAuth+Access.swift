@@ -53,6 +53,7 @@ extension LoopAuth {
         _ call: any ServiceCall, reading view: StoreView,
         _ check: (KeyAccess) throws(EtcdError) -> Void
     ) throws(CallFailure) {
+        try view.checkComplete()
         guard try isEnabled(reading: view) else { return }
         try authorizeKeys(call, check)
     }
@@ -74,6 +75,13 @@ extension LoopAuth {
         } catch {
             throw CallFailure(error)
         }
+    }
+}
+
+extension StoreView {
+    /// Refuses a read that was admitted before a standby began to replace its data.
+    func checkComplete() throws(CallFailure) {
+        guard isComplete else { throw CallFailure(.standbyIncomplete) }
     }
 }
 

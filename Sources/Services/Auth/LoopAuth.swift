@@ -66,8 +66,8 @@ final class LoopAuth {
         return try isEnabled()
     }
 
-    /// Whether `view` has the same users and roles as the cached state.
-    func isCurrent(_ view: StoreView) -> Bool { mark == view.authMark }
+    /// Whether `view` may be served, and has the same users and roles as the cached state.
+    func isCurrent(_ view: StoreView) -> Bool { mark == view.authMark && view.isComplete }
 
     private func reload() throws(CallFailure) {
         do throws(StorageError) {

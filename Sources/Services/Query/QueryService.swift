@@ -64,6 +64,7 @@ final class QueryService {
         // Check the permission again, because the check on arrival may have used an older state. `Query` has now pinned
         // the state that it reads, so this check sees every auth change up to that state.
         let view = try context.reading { _, view in view }
+        try view.checkComplete()
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
             call, query, charge: MemoryCharge(bytes, to: context.memory.shared, isLongLived: true))

@@ -19,7 +19,7 @@ extension Flag {
         "log-rotation-config-json", "auto-compaction-retention", "discovery-srv-name",
         "discovery-cacert", "discovery-cert", "client-cert-allowed-hostname",
         "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "martlet-audit-log",
-        "martlet-backup-s3",
+        "martlet-backup-s3", "martlet-standby-cacert", "martlet-standby-cert",
     ]
 
     private var isPublic: Bool {

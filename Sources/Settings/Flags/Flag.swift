@@ -15,6 +15,7 @@ package struct Flag: Sendable {
         case logging = "Logging"
         case integrity = "Integrity and storage"
         case backup = "Backups"
+        case standby = "Standby"
         case auth = "Authentication"
         case unsafe = "Unsafe"
         case other = "Other etcd flags"

@@ -6,7 +6,7 @@ package enum FlagTable {
     /// All flags, in the order in which they are applied and shown.
     package static let all: [Flag] =
         member + cluster + discovery + security + limits + service + logging + integrity + backup
-        + auth
+        + standby + auth
         + unsafe + other
 
     private static let byName: [String: Flag] = {

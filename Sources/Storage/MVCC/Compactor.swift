@@ -150,6 +150,14 @@ public final class Compactor {
         #endif
     }
 
+    /// Starts a compaction of rows that have replaced all earlier ones, so it keeps no progress and records no hash.
+    package func restart(at revision: Int64) throws(StorageError) {
+        window = nil
+        try meta.set(.compacted, to: revision)
+        try meta.set(.compactionCursor, to: 0)
+        try meta.remove(.compactionHash)
+    }
+
     /// Runs one step, which costs about as much as removing `limit` changes; returns whether work may remain.
     ///
     /// A step does less if the rows are large or have to be read from the disk.

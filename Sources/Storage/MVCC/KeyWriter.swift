@@ -18,7 +18,7 @@ public final class KeyWriter {
     private var changesInRequest: Int64 = 0
 
     /// Main revision of the newest request that changed something, in this batch or before.
-    public private(set) var revision: Int64
+    public package(set) var revision: Int64
 
     /// Shorter values are not stored as deltas, because reading the earlier value would cost more than a delta saves.
     public static let encodedBytesMin = 2048

@@ -45,6 +45,10 @@ public struct MetaTable {
         case clockJumps = "clock_jumps"
         /// Where the continuous backup is written, and what operators have asked it to do; encoded by the server.
         case archive
+        /// The phase and the source of a standby; encoded by the server, and absent in an ordinary cluster.
+        case standby
+        /// Replaces `incarnation` as the origin of the timeline's ID, once a standby has started a new timeline.
+        case timelineSeed = "timeline_seed"
         /// A lower bound on the current revision, set if a restore or an import leaves it above the newest change.
         case revisionFloor = "revision_floor"
         /// The desired cluster size under automatic membership; absent if none is set.

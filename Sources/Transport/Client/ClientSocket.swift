@@ -304,6 +304,13 @@ final class ClientSocket {
         }
     }
 
+    /// Waits for data or the end of the connection.
+    func isReadable(within milliseconds: Int32) -> Bool {
+        if let ssl, SSL_has_pending(ssl) == 1 { return true }
+        var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&request, 1, milliseconds) > 0
+    }
+
     /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeoutSeconds`.
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(ClientError) -> Int? {
         while true {

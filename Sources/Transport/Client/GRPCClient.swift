@@ -145,6 +145,19 @@ public final class GRPCClient {
         return current.messages.removeFirst()
     }
 
+    /// Processes what arrives within `milliseconds`, and returns whether `next` would now return without blocking.
+    package func poll(milliseconds: Int32) throws(ClientError) -> Bool {
+        guard current.messages.isEmpty, !current.isClosed else { return true }
+        try flush()
+        var wait = milliseconds
+        while socket.isReadable(within: wait) {
+            try exchange()
+            guard current.messages.isEmpty, !current.isClosed else { return true }
+            wait = 0
+        }
+        return false
+    }
+
     /// Sends what can be sent, and processes the next bytes from the server.
     private func exchange() throws(ClientError) {
         try flush()

@@ -71,6 +71,8 @@ struct ErrorMapTests {
         (.roleNotGranted, 9, "etcdserver: role is not granted to the user"),
         (.permissionNotGranted, 9, "etcdserver: permission is not granted to the role"),
         (.authNotEnabled, 9, "etcdserver: authentication is not enabled"),
+        (.readOnly, 9, "etcdserver: the cluster is read-only"),
+        (.standbyIncomplete, 9, "etcdserver: this standby has not finished copying its source"),
         (
             .v2AuthEnabled, 9,
             "auth: v2 auth is enabled, and v3 auth would override it: disable v2 auth first"

@@ -264,7 +264,10 @@ struct JSONMessageTests {
         for method in Method.allCases {
             let isServed = paths.contains(method.path)
             let isRPCOnly =
-                [.rangeStream, .query, .format, .report, .changes, .archive, .scale, .bundle]
+                [
+                    .rangeStream, .query, .format, .report, .changes, .archive, .scale, .bundle,
+                    .standby,
+                ]
                 .contains(method)
                 || method.path.hasPrefix("/grpc.health.v1.Health/")
             #expect(isServed != isRPCOnly, "\(method)")

@@ -33,7 +33,7 @@ import Transport
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
                 .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .archive,
-                .scale, .bundle, .authEnable,
+                .scale, .bundle, .standby, .authEnable,
                 .authDisable,
                 .userAdd,
                 .userList, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole,

@@ -51,7 +51,8 @@ extension StatusPage {
           show("where", `Martlet cluster ${status.cluster_id ?? ""}, as ${status.viewed_from} sees it`);
           show("verdict", status.verdict);
           byID("verdict").className = {healthy: "good", degraded: "warn"}[status.state] ?? "bad";
-          show("facts", `Desired size: ${status.desired_size ?? "not set"}. ` +
+          show("facts", (status.standby ? `Standby: ${status.standby.summary}. ` : "") +
+            `Desired size: ${status.desired_size ?? "not set"}. ` +
             `Failure detection: ${status.failure_detection ?? "unknown"}.`);
           show("findings", ...status.findings.map(finding =>
             html("article", {class: `card finding ${finding.severity === "critical" ? "bad" : "warn"}`},

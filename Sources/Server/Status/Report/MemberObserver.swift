@@ -166,6 +166,8 @@ final class MemberObserver: Sendable {
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
         report.restart = restartChecker.request()
+        report.standby = metrics.standby.report
+        report.standby?.isConfigured = configuration.standby.isOn
         addStatus(to: &report)
         addSettings(to: &report)
         addClients(to: &report)
@@ -209,7 +211,9 @@ final class MemberObserver: Sendable {
         }
         report.set(.hasFixedFailoverTimeout, if: !configuration.isFailoverAdaptive)
         report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
-        report.set(.compactsAutomatically, if: configuration.autoCompaction != .off)
+        report.set(
+            .compactsAutomatically,
+            if: configuration.autoCompaction != .off || status.access != .readWrite)
         report.set(.hasManualMembership, if: !configuration.allowsAutomaticJoin)
         report.set(.skipsFsync, if: configuration.unsafeNoFsync)
     }

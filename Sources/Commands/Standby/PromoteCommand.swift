@@ -1,0 +1,151 @@
+// PromoteCommand.swift: makes a standby the primary.
+// Belongs here: flags, waiting for leases, and the output. Never here: the checks (Standby).
+
+internal import Diagnostics
+internal import Etcd
+internal import Formatting
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+
+/// `martlet promote`.
+enum PromoteCommand {
+    static let command = Command(
+        words: ["promote"],
+        spec: CommandSpec(
+            usage: "promote",
+            purpose: "make a standby the primary",
+            summary: """
+                Makes the standby at --endpoints accept writes, with the source's last revision, leases and users.
+                Run it with --dry-run first, then cut all clients off from the source, which must keep running, and
+                run it again. It refuses while the source is written or its leases are renewed. Martlet cannot fence
+                an etcd: a client that is idle now can still write there later. If the source is gone, use --force.
+                """,
+            fileCount: 0,
+            flags: [
+                CommandFlag(
+                    "dry-run", default: "false",
+                    "Only compare with the source and copy its users, which are the slow parts."),
+                CommandFlag(
+                    "quiet-period", default: "1s",
+                    "How long the source must have no writes; at most 10m."),
+                CommandFlag(
+                    "renewal-interval", default: "0s",
+                    "The longest time between a client's renewals of a lease. Defaults to half of each TTL."
+                ),
+                CommandFlag(
+                    "wait", default: "1m",
+                    "The maximum time to wait until all renewals are overdue."),
+                CommandFlag(
+                    "force", default: "false",
+                    "Promote without the source. Its latest writes may be lost, and clients must relist."
+                ),
+                CommandFlag(
+                    "bump-revision", default: "\(RevisionBump.advisedAmount)",
+                    "With --force, how far to raise the revision past the source's last known one."),
+                StandbyClient.yesFlag,
+            ] + EndpointFlags.all),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let isForced = try flags.boolean("force")
+        try flags.refuse(
+            isForced ? ["quiet-period", "renewal-interval", "wait"] : ["bump-revision"],
+            isForced ? "has no effect with --force" : "requires --force")
+        let client = try StandbyClient(flags)
+        let state = try client.send()
+        guard state.record.phase != .promoted else {
+            return Console.printLine(
+                "This cluster was already promoted, at revision \(state.record.promotedRevision).")
+        }
+        try isForced ? force(client, state, flags) : promote(client, flags)
+    }
+
+    private static func promote(_ client: StandbyClient, _ flags: CommandFlags) throws(CommandError)
+    {
+        var request = StandbyRequest.empty
+        request.action = try flags.boolean("dry-run") ? .prepare : .promote
+        request.quietMilliseconds = try flags.duration("quiet-period").milliseconds
+        request.renewalSeconds = (try flags.duration("renewal-interval").milliseconds + 999) / 1000
+        guard request.quietMilliseconds <= 600_000 else {
+            throw .usage("--quiet-period must be at most 10m")
+        }
+        let waitSecondsMax = try flags.duration("wait").components.seconds
+        var state = try client.run(request)
+        let (seconds, reason) = (
+            state.record.task.retrySeconds, RowText.line(state.record.task.refusal)
+        )
+        let advice = "If clients renew more often, or never, say so with --renewal-interval"
+        if state.record.phase == .following, request.action == .prepare,
+            reason.isEmpty || seconds > 0
+        {
+            Console.printLine(
+                "The standby equals its source at revision \(state.record.comparedRevision), "
+                    + "and has its leases and users."
+            )
+            if seconds > 0 {
+                Console.printLine("A promotion would now wait \(seconds) s: \(reason). \(advice).")
+            }
+            return Console.printLine(
+                "Cut all clients off from the source, and promote within ten minutes.")
+        }
+        if state.record.phase == .following, seconds > 0 {
+            guard seconds <= waitSecondsMax else {
+                throw .refused(
+                    "not promoted: \(reason). Ruling that out takes \(seconds) s, which exceeds --wait. \(advice)"
+                )
+            }
+            Console.warn("Waiting \(seconds) s: \(reason).")
+            sleep(UInt32(clamping: seconds))
+            (request.quietRevision, request.quietMilliseconds) = (state.header.revision, 0)
+            state = try client.run(request)
+        }
+        guard state.record.phase != .following else {
+            throw .refused("not promoted: \(RowText.line(state.record.task.refusal))")
+        }
+        guard state.record.phase == .promoted else { throw state.record.wrongPhase }
+        guard state.record.task.refusal.isEmpty else {
+            throw .refused(RowText.line(state.record.task.refusal))
+        }
+        Console.printLine(
+            "Promoted at revision \(state.record.promotedRevision), with all of the source's keys, leases and users.\n"
+                + "Point the clients at this cluster, and keep them away from the source.")
+    }
+
+    private static func force(
+        _ client: StandbyClient, _ state: StandbyResponse, _ flags: CommandFlags
+    ) throws(CommandError) {
+        guard [.following, .stopped].contains(state.record.phase) else {
+            throw state.record.wrongPhase
+        }
+        let bump = try flags.integer("bump-revision", in: 1...RevisionBump.amountMax / 2)
+        let report = try client.survey().leader?.report?.standby
+        let missing = max(
+            0, max(report?.sourceRevision ?? 0, state.record.stopRevision) - state.header.revision)
+        let period = report.map {
+            "the last \(Units.duration(seconds: Double($0.lagMilliseconds) / 1000))"
+        }
+        let usersAge = Double(max(2, WallClock.secondsSince1970 - state.record.usersSecond))
+        Console.printLine(
+            "The standby has revision \(state.header.revision). Writes of \(period ?? "an unknown period") may be lost"
+                + (missing > 0
+                    ? "; the source was \(Units.count(Int(missing), "revision")) ahead." : ".")
+                + "\nIts users and roles are at most \(Units.duration(seconds: usersAge)) old.")
+        if state.record.phase == .following, let report, report.failure.isEmpty,
+            report.lagMilliseconds < 1000
+        {
+            Console.printLine("The source still responds: without --force, nothing would be lost.")
+        }
+        guard try !flags.boolean("dry-run") else { return }
+        try client.confirm("If clients still use the source, a lock can have two holders. Promote?")
+        let result = try client.send(.with { ($0.action, $0.bump) = (.force, bump + missing) })
+        guard result.record.phase == .promoted else {
+            throw result.record.phase == .copying
+                ? result.record.wrongPhase : .refused("not promoted: --bump-revision is too large")
+        }
+        Console.printLine(
+            "Promoted on a new timeline, at revision \(result.header.revision); \(RevisionBump.effect)."
+        )
+    }
+}

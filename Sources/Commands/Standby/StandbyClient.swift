@@ -1,0 +1,86 @@
+// StandbyClient.swift: the calls of the commands that change a standby's phase.
+// Belongs here: requests, and waiting for the leader's result. Never here: flags and output of a command.
+
+internal import Calls
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Offline
+internal import Transport
+
+/// Confined to one thread.
+struct StandbyClient {
+    static let yesFlag = CommandFlag("yes", short: "y", default: "false", "Do not ask.")
+
+    private static let pollMicroseconds: UInt32 = 25_000
+
+    private let client: ClusterClient
+    private let isConfirmed: Bool
+
+    init(_ flags: CommandFlags) throws(CommandError) {
+        (client, isConfirmed) = (ClusterClient(try EndpointFlags(flags)), try flags.boolean("yes"))
+    }
+
+    /// Sends a request, which may be repeated after a failure; so check the phase, not `isAccepted`, for success.
+    func send(_ request: StandbyRequest = .empty) throws(CommandError) -> StandbyResponse {
+        try EndpointFlags.withClientErrors { () throws(ClientError) in
+            do throws(ClientError) {
+                return try client.attempt(.standby, request.encoded())
+            } catch .refused(let status)
+                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
+            {
+                throw .protocolError(
+                    reason:
+                        "this cluster is etcd, or runs an older release of Martlet: check --endpoints"
+                )
+            }
+        }
+    }
+
+    /// Has the leader execute a task, and returns the state in which the task is finished or the cluster promoted.
+    func run(_ request: StandbyRequest) throws(CommandError) -> StandbyResponse {
+        var response = try send(request)
+        guard response.isAccepted else { return response }
+        let task = response.record.task
+        while !response.record.task.isFinished {
+            guard response.header.raftTerm == task.term else {
+                throw .refused("the cluster's leader has changed: run the command again")
+            }
+            usleep(Self.pollMicroseconds)
+            response = try send()
+            guard response.record.task.number == task.number else {
+                throw .refused("another command has replaced this one: see \"martlet status\"")
+            }
+        }
+        return response
+    }
+
+    func survey() throws(CommandError) -> Survey {
+        Survey(reports: (try client.call(.report, ClusterReport.empty) as ClusterReport).reports)
+    }
+
+    func confirm(_ prompt: String) throws(CommandError) {
+        guard isConfirmed || Console.confirm(prompt) else {
+            throw .refused("nothing was changed: answer \"yes\", or pass --yes")
+        }
+    }
+}
+
+extension StandbyRecord {
+    /// The error of a command that this phase does not allow.
+    var wrongPhase: CommandError {
+        let reason =
+            switch phase {
+            case .copying:
+                "this standby has not finished copying its source: see \"martlet status\""
+            case .following: "this cluster is a standby of \(source)"
+            case .stopped:
+                "this standby has stopped following (\(stopReason)). If the source is right, run \"martlet resync\"; "
+                    + "to serve the standby's data, run \"martlet promote --force\""
+            case .demoted:
+                "this cluster is demoted, and follows no source: see \"martlet demote --help\""
+            default: "this cluster is not a standby: check --endpoints"
+            }
+        return .refused(RowText.line(reason))
+    }
+}

@@ -1,0 +1,156 @@
+// Survey+Standby.swift: the state of a standby, and findings about it.
+// Belongs here: thresholds and advice. Never here: how a member measures its lag (Server/Standby).
+
+package import Etcd
+internal import Formatting
+
+extension Survey {
+    /// Longer than an election on either side, and the reconnection after it.
+    private static let standbyLagMillisecondsMax: Int64 = 10_000
+
+    /// The leader's view of the standby, or else the newest view; nil for an ordinary cluster.
+    package var standby: (member: MemberReport, report: StandbyReport)? {
+        guard let member = leader?.report ?? newest, let report = member.standby,
+            report.record.phase != .none
+        else {
+            return nil
+        }
+        return (member, report)
+    }
+
+    /// The lag, which only the leader knows, and in revisions only once the source has responded to it.
+    private var standbyLag: (seconds: Double, revisions: Int64?)? {
+        guard let (member, report) = standby, member.leader == member.id,
+            [.following, .stopped].contains(report.record.phase)
+        else { return nil }
+        let isKnown = report.sourceRevision > 0 && report.failure.isEmpty
+        return (
+            Double(report.lagMilliseconds) / 1000,
+            isKnown ? max(0, report.sourceRevision - member.revision) : nil
+        )
+    }
+
+    /// One line for `martlet status` and the status page.
+    package var standbyText: String? {
+        guard let (member, report) = standby else { return nil }
+        let record = report.record
+        switch record.phase {
+        case .demoted: return "demoted at revision \(member.revision)"
+        case .promoted: return "promoted at revision \(record.promotedRevision) of \(record.source)"
+        case .copying: return "copying \(record.source)"
+        default: break
+        }
+        var parts = [
+            "\(record.phase == .stopped ? "stopped following" : "following") \(record.source)"
+        ]
+        if let (seconds, revisions) = standbyLag {
+            let count = revisions.map { ", \(Units.count(Int($0), "revision"))" } ?? ""
+            parts.append("lag at most \(Units.duration(seconds: seconds))\(count)")
+        }
+        let age = Units.duration(seconds: max(2, member.age(of: record.comparedSecond).rounded()))
+        parts.append(
+            record.comparedSecond > 0
+                ? "equal at revision \(record.comparedRevision), \(age) ago" : "not compared yet")
+        if record.gapEnd > 0 {
+            parts.append("gap between revisions \(record.gapStart) and \(record.gapEnd)")
+        }
+        return parts.joined(separator: "; ")
+    }
+
+    var standbyJSON: JSON {
+        guard let record = standby?.report.record else { return .null }
+        return JSON([
+            ("phase", JSON(record.phase.name)), ("source", JSON(record.source)),
+            ("summary", JSON(standbyText)),
+            ("lag_seconds", JSON(standbyLag?.seconds)),
+            ("lag_revisions", JSON(standbyLag?.revisions)),
+            ("compared_revision", JSON(record.comparedRevision.known)),
+            ("compared", JSON(record.comparedSecond.timeText)),
+            ("users_confirmed", JSON(record.usersSecond.timeText)),
+            (
+                "gap",
+                record.gapEnd > 0 ? JSON([JSON(record.gapStart), JSON(record.gapEnd)]) : .null
+            ),
+        ])
+    }
+
+    var standbyFindings: [Finding] { [standbyPhase, standbyFlags].compactMap { $0 } }
+
+    private var standbyPhase: Finding? {
+        guard let (member, report) = standby else { return nil }
+        let (record, failure) = (report.record, report.failure.isEmpty ? [] : [report.failure])
+        switch record.phase {
+        case .copying:
+            return Finding(
+                .standbyLag, .critical,
+                "The standby has not finished copying its source, and serves no keys.",
+                evidence: failure,
+                fix: failure.isEmpty
+                    ? "Wait for the copy."
+                    : "Correct that error; the copy is retried automatically.")
+        case .following
+        where report.lagMilliseconds > Self.standbyLagMillisecondsMax || !failure.isEmpty:
+            return Finding(
+                .standbyLag, .degradation, "The standby may lack recent changes of its source.",
+                evidence: failure,
+                fix:
+                    "Check the source and the network before the source compacts those changes. If the source is "
+                    + "permanently lost, run \"martlet promote --force\".")
+        case .stopped:
+            return Finding(
+                .standbyStopped, .critical,
+                "The standby has stopped following its source, and keeps its data of revision \(member.revision).",
+                evidence: [record.stopReason],
+                fix:
+                    "If the source has lost data, recover it with \"martlet undo --from\" this standby, or run "
+                    + "\"martlet promote --force\". If the source is right, run \"martlet resync\"."
+            )
+        case .demoted:
+            return Finding(
+                .demoted, .critical, "The cluster is demoted, and refuses writes.",
+                evidence: failure,
+                fix:
+                    "Promote its standby, and name that in --martlet-standby-of here. If no standby was promoted, "
+                    + "\"martlet demote --cancel\" accepts writes again.")
+        case .promoted where record.strayRevision > 0:
+            return Finding(
+                .formerSourceWritten, .critical,
+                "The former source has writes that this cluster lacks (split brain).",
+                evidence: [
+                    "This cluster was promoted at revision \(record.promotedRevision), and a client wrote revision "
+                        + "\(record.strayRevision) to \(record.source)."
+                ],
+                fix:
+                    "Move the remaining clients, copy the keys that you need, and stop the former source. Removing "
+                    + "the --martlet-standby flags ends this check.")
+        default: return nil
+        }
+    }
+
+    private var standbyFlags: Finding? {
+        let configured = reporting.filter { $0.report.standby?.isConfigured == true }
+        guard let phase = standby?.report.record.phase else {
+            guard leader != nil,
+                configured.contains(where: {
+                    $0.report.standby?.record.phase == StandbyRecord.Phase.none
+                })
+            else { return nil }
+            return Finding(
+                .standbyFlags, .risk,
+                "This cluster is not a standby: it follows no source, and accepts writes.",
+                evidence: configured.map { "\($0.name) has --martlet-standby-of." },
+                fix:
+                    "Remove the flag, or start all members with it on empty data directories. It also takes effect "
+                    + "after \"martlet demote\".")
+        }
+        let lacking = reporting.filter { $0.report.standby?.isConfigured != true }
+        guard phase.isReadOnly, phase != .demoted, !lacking.isEmpty else { return nil }
+        return Finding(
+            .standbyFlags, .risk,
+            "The standby does not follow its source while a member without the flags leads.",
+            evidence: lacking.map { "\($0.name) lacks --martlet-standby-of." },
+            fix:
+                "Give all members the same --martlet-standby flags. Only \"martlet promote\" ends a standby."
+        )
+    }
+}

@@ -1,0 +1,198 @@
+// StandbyMessages.swift: the messages of /martletpb.Cluster/Standby, and a standby's replicated record.
+// Belongs here: fields and their encoding. Never here: which change is allowed (Executor+Standby.swift).
+
+/// Reads or changes a cluster's `StandbyRecord`.
+///
+/// Field 1 is unused, so an older leader decodes the request as a revocation of lease 0 and refuses it.
+package struct StandbyRequest: FieldMessage, Hashable {
+    package struct Action: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        package static let read = Action(rawValue: 0)
+        /// Does the slow parts of a promotion while the source still has clients.
+        package static let prepare = Action(rawValue: 1)
+        package static let promote = Action(rawValue: 2)
+        /// Follows the source again if it continues the standby's history.
+        package static let resume = Action(rawValue: 3)
+        /// Like `resume`, but otherwise replaces the standby's data.
+        package static let replace = Action(rawValue: 4)
+        package static let force = Action(rawValue: 5)
+        package static let demote = Action(rawValue: 6)
+        package static let cancelDemotion = Action(rawValue: 7)
+        /// Asks the leader to reach the source's current revision, for linearizable reads; only members send it.
+        package static let barrier = Action(rawValue: 8)
+        /// Sent in place of a deposed leader's `StandbyCommand`, which the new leader must refuse.
+        package static let obsolete = Action(rawValue: 9)
+    }
+
+    package var action = Action.read
+    /// How long the source must have no writes before a promotion.
+    package var quietMilliseconds: Int64 = 0
+    /// The longest interval at which clients renew a lease; 0 for half of each lease's TTL.
+    package var renewalSeconds: Int64 = 0
+    /// By how much a forced promotion raises the revision.
+    package var bump: Int64 = 0
+    /// The revision after which a client's write prevents a promotion; 0 for the source's current revision.
+    package var quietRevision: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &action)
+        try fields.field(3, &quietMilliseconds)
+        try fields.field(4, &renewalSeconds)
+        try fields.field(5, &bump)
+        try fields.field(6, &quietRevision)
+    }
+}
+
+/// An operator's request that needs the source, and that the leader's `SourceFollower` therefore executes.
+package struct StandbyTask: FieldMessage, Hashable {
+    package var number: UInt64 = 0
+    /// The Raft term of the request; no later leader executes it, so that a promotion never happens unattended.
+    package var term: UInt64 = 0
+    package var request = StandbyRequest.empty
+    package var isFinished = false
+    /// Why the task failed; empty if it succeeded.
+    package var refusal = ""
+    /// After how long a refused promotion can succeed, unless a lease is renewed; 0 for any other refusal.
+    package var retrySeconds: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &number)
+        try fields.field(2, &term)
+        try fields.field(3, &request)
+        try fields.field(4, &isFinished)
+        try fields.field(5, &refusal)
+        try fields.field(6, &retrySeconds)
+    }
+}
+
+/// The replicated state of a standby; its position in the source's history is the store's own revision.
+package struct StandbyRecord: FieldMessage, Hashable {
+    package struct Phase: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// An ordinary cluster.
+        package static let none = Phase(rawValue: 0)
+        /// The tables hold only a part of the source's snapshot.
+        package static let copying = Phase(rawValue: 1)
+        package static let following = Phase(rawValue: 2)
+        /// The source does not continue the standby's history.
+        package static let stopped = Phase(rawValue: 3)
+        package static let promoted = Phase(rawValue: 4)
+        /// A former primary that is read-only, and follows no source yet.
+        package static let demoted = Phase(rawValue: 5)
+
+        private static let names = [
+            "none", "copying", "following", "stopped", "promoted", "demoted",
+        ]
+
+        package var name: String {
+            Self.names.indices.contains(Int(rawValue)) ? Self.names[Int(rawValue)] : "unknown"
+        }
+
+        package var isReadOnly: Bool { self != .none && self != .promoted }
+    }
+
+    package var phase = Phase.none
+    /// Counts the changes of `phase`, so that a command from before a change is refused.
+    package var epoch: UInt64 = 0
+    /// The source's endpoints, for messages.
+    package var source = ""
+    package var sourceClusterID: UInt64 = 0
+    package var stopReason = ""
+    /// The source's revision when the standby stopped, which a forced promotion must exceed.
+    package var stopRevision: Int64 = 0
+    /// The revision and Unix time of the last successful comparison with the source.
+    package var comparedRevision: Int64 = 0
+    package var comparedSecond: Int64 = 0
+    /// The source's auth revision at the last copy of its users, and a Unix time at which they were current.
+    package var authRevision: UInt64 = 0
+    package var usersSecond: Int64 = 0
+    /// The last revision before, and the first readable revision after, the latest replacement of the data.
+    package var gapStart: Int64 = 0
+    package var gapEnd: Int64 = 0
+    /// The last revision that came from the source, once the cluster is promoted.
+    package var promotedRevision: Int64 = 0
+    /// A revision that a client wrote to the source after `promotedRevision`; 0 if none is known.
+    package var strayRevision: Int64 = 0
+    /// The number of the latest barrier, and of the latest one after which the source's revision was reached.
+    package var barrier: UInt64 = 0
+    package var passedBarrier: UInt64 = 0
+    /// The log index at which the cluster last started a timeline without a restore; 0 if it never did.
+    package var timelineIndex: UInt64 = 0
+    package var task = StandbyTask.empty
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &phase)
+        try fields.field(2, &epoch)
+        try fields.field(3, &source)
+        try fields.field(4, &sourceClusterID)
+        try fields.field(5, &stopReason)
+        try fields.field(6, &comparedRevision)
+        try fields.field(7, &comparedSecond)
+        try fields.field(8, &authRevision)
+        try fields.field(9, &usersSecond)
+        try fields.field(10, &gapStart)
+        try fields.field(11, &gapEnd)
+        try fields.field(12, &promotedRevision)
+        try fields.field(13, &strayRevision)
+        try fields.field(14, &barrier)
+        try fields.field(15, &passedBarrier)
+        try fields.field(16, &timelineIndex)
+        try fields.field(17, &task)
+        try fields.field(18, &stopRevision)
+    }
+}
+
+package struct StandbyResponse: FieldMessage {
+    package var header = ResponseHeader.empty
+    package var record = StandbyRecord.empty
+    /// False if the action is not possible in the record's phase.
+    package var isAccepted = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &header)
+        try fields.field(2, &record)
+        try fields.field(3, &isAccepted)
+    }
+}
+
+/// One member's view of a standby, for `martlet status` and the metrics.
+package struct StandbyReport: FieldMessage {
+    package var record = StandbyRecord.empty
+    /// Whether the member has `--martlet-standby-of`.
+    package var isConfigured = false
+    /// The time since the standby last had all of the source's revisions; only the leader knows this and the rest.
+    package var lagMilliseconds: Int64 = 0
+    /// The newest revision that the source has reported; 0 if it has not responded to this leader.
+    package var sourceRevision: Int64 = 0
+    /// Why the last attempt to follow the source failed.
+    package var failure = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &record)
+        try fields.field(2, &isConfigured)
+        try fields.field(3, &lagMilliseconds)
+        try fields.field(4, &sourceRevision)
+        try fields.field(5, &failure)
+    }
+}

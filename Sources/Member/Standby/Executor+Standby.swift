@@ -1,0 +1,151 @@
+// Executor+Standby.swift: the phases of a standby, as operators change them.
+// Belongs here: what each phase allows. Never here: the source's changes (Executor+Following.swift).
+//
+//   copying --> following <--> stopped          following, stopped --> promoted
+//      ^------------------------'               none, promoted --> demoted --> following, copying or none
+
+internal import Calls
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Executor {
+    private static let bumpMax: Int64 = 1 << 40
+
+    /// Whether leases are frozen, and clients may change no key, lease or user.
+    var isReadOnly: Bool { standby.phase.isReadOnly }
+
+    var expiresLeases: Bool {
+        #if SIMULATION
+            if StandbyBug.leasesExpire.isPlanted { return true }
+        #endif
+        return !isReadOnly
+    }
+
+    /// A stopped standby keeps its history, which may be the only one left.
+    var mayCompactAutomatically: Bool {
+        standby.phase == .following || !isReadOnly && !settings.compactsOnlyAsStandby
+    }
+
+    /// The status that a client gets for an error.
+    func status(of error: EtcdError) -> RPCStatus {
+        error == .readOnly ? standby.refusal : error.status
+    }
+
+    /// Refuses a request that would make a read-only cluster differ from its source.
+    func refuseWrite(_ body: ReplicaRequest.Body) throws(RequestFailure) {
+        switch body {
+        case .auth(.login): return
+        case .compact where standby.phase != .copying: return
+        case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .auth, .v2:
+            throw .refused(.readOnly)
+        default: return
+        }
+    }
+
+    /// Executes an action if the phase allows it, and responds with the record in either case.
+    func run(_ request: StandbyRequest) throws(RequestFailure) -> [UInt8] {
+        guard request.action != .obsolete else { throw .refused(.leaderChanged) }
+        if request.action != .read { try refuseIfCorrupt() }
+        let isAccepted = try changingStandby { () throws(StorageError) in try perform(request) }
+        return StandbyResponse.with {
+            ($0.header, $0.record, $0.isAccepted) = (
+                header(revision: keys.revision), standby, isAccepted
+            )
+        }.encoded()
+    }
+
+    /// Runs `body`, and stores the record if `body` has changed it.
+    func changingStandby<Result>(_ body: () throws(StorageError) -> Result) throws(RequestFailure)
+        -> Result
+    {
+        try storing { () throws(StorageError) in
+            let before = standby
+            let result = try body()
+            if standby != before { try meta.set(.standby, to: standby.encoded()) }
+            return result
+        }
+    }
+
+    private func perform(_ request: StandbyRequest) throws(StorageError) -> Bool {
+        switch (request.action, standby.phase) {
+        case (.read, _): break
+        case (.barrier, .following): standby.barrier += 1
+        case (.prepare, .following), (.promote, .following), (.resume, .following),
+            (.resume, .stopped),
+            (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted):
+            let number = standby.task.number + 1
+            standby.task = .with {
+                ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)
+            }
+        case (.force, .following), (.force, .stopped):
+            guard (1...Self.bumpMax).contains(request.bump), keys.revision + request.bump < 1 << 42
+            else {
+                return false
+            }
+            standby.refuseTask("another command has forced the promotion")
+            try promote()
+            try beginTimeline()
+            try jump(to: keys.revision + request.bump)
+            compaction.begin(at: keys.revision)
+            try compactor.begin(at: keys.revision)
+        case (.demote, .none), (.demote, .promoted):
+            standby.enter(.demoted)
+            (standby.promotedRevision, standby.strayRevision, standby.sourceClusterID) = (0, 0, 0)
+            leases.unshareAll()
+        case (.cancelDemotion, .demoted):
+            standby.enter(.none)
+            standby.refuseTask("another command has canceled the demotion")
+            try restartLeases()
+        default: return false
+        }
+        return true
+    }
+
+    func promote() throws(StorageError) {
+        standby.enter(.promoted)
+        standby.promotedRevision = keys.revision
+        #if SIMULATION
+            if StandbyBug.leasesNotRestarted.isPlanted { return }
+        #endif
+        try restartLeases()
+    }
+
+    /// Gives every lease its full TTL, counted from the commit of this batch.
+    private func restartLeases() throws(StorageError) {
+        for row in try leaseTable.all() where row.remaining > 0 {
+            try store(row, isPersisted: row.remaining == row.timeToLive)
+            batch.granted(row.id)
+        }
+    }
+
+    /// Adds or replaces a lease, with its full TTL.
+    func store(_ row: LeaseRow, isPersisted: Bool = false) throws(StorageError) {
+        let seconds = row.timeToLive
+        if !isPersisted {
+            try leaseTable.set(LeaseRow(id: row.id, timeToLive: seconds, remaining: seconds))
+        }
+        leases.insert(
+            Lease(
+                id: row.id, timeToLive: seconds,
+                deadline: now.advanced(milliseconds: UInt64(seconds) * 1000),
+                persistedTimeToLive: seconds, entry: batch.logIndex))
+        noteChanges(1)
+    }
+
+    /// Raises the revision without events, so that watches read from the store and notice a compaction.
+    func jump(to revision: Int64) throws(StorageError) {
+        try meta.set(.revisionFloor, to: revision)
+        keys.revision = revision
+        batch.firstTimedRevision = revision
+        batch.dropEvents()
+    }
+
+    /// Starts a timeline that branches from the present one at the current revision.
+    func beginTimeline() throws(StorageError) {
+        guard let parent = try StoreTimeline(storedOn: keys.reader.connection) else { return }
+        try parent.recordAsParent(at: keys.revision, on: keys.reader.connection)
+        try meta.set(.timelineSeed, to: randomID())
+        standby.timelineIndex = batch.logIndex.rawValue
+    }
+}

@@ -1,0 +1,29 @@
+// StandbyBug.swift: planted bugs for the simulation of a source and its standby.
+// Belongs here: the switches. Never here: the checks that find them (Tests/ServerTests/Standby).
+
+#if SIMULATION
+    /// A bug that the simulation of two clusters has to find.
+    package enum StandbyBug: String, CaseIterable, Sendable {
+        /// A reconnection does not compare the source's history with the standby's.
+        case historyUnchecked
+        /// A revision is applied before its last fragment has arrived.
+        case fragmentApplied
+        /// A copy that is repeated keeps the rows of the earlier data.
+        case oldKeysKept
+        /// A linearizable read does not wait for the source's revision.
+        case barrierPassedEarly
+        /// A standby expires leases by its own clock.
+        case leasesExpire
+        /// A promotion ignores leases that are being renewed.
+        case renewalsIgnored
+        /// A promotion ignores writes to the source.
+        case writesIgnored
+        /// A promotion does not restart the TTLs of leases.
+        case leasesNotRestarted
+
+        // Set before a run begins, in a process that runs nothing else.
+        package nonisolated(unsafe) static var planted: StandbyBug?
+
+        package var isPlanted: Bool { Self.planted == self }
+    }
+#endif

@@ -1,0 +1,56 @@
+// StandbyCommand.swift: the changes that a standby's leader makes on behalf of the source.
+// Belongs here: the values. Never here: their effect (Executor+Following.swift), when they are sent (Standby).
+
+package import Etcd
+package import Raft
+package import Storage
+
+/// One change of the source; a deletion has version 0.
+package struct SourceChange: Sendable {
+    package let key: Bytes
+    package let value: Bytes
+    package let record: KeyRecord
+
+    package init(_ kv: WireKeyValue, at revision: PackedRevision) {
+        (key, value) = (kv.key, kv.value)
+        record = KeyRecord(
+            revision: revision, createRevision: kv.createRevision, version: kv.version,
+            lease: kv.lease)
+    }
+
+    package var byteCount: Int { key.count + value.count + MemoryLayout<Self>.size }
+}
+
+/// A request of the leader's `SourceFollower`.
+package struct StandbyCommand: Sendable {
+    package enum Change: Sendable {
+        /// Starts to copy a snapshot whose history is compacted up to a revision.
+        case beginCopy(compacted: Int64)
+        /// Removes some of the old keys; the response is empty once none is left.
+        case erase
+        case rows([SourceChange])
+        case endCopy(revision: Int64, sourceClusterID: UInt64)
+        /// Applies whole, consecutive revisions; those before `timedFrom` get no time, because they arrived late.
+        case events([SourceChange], timedFrom: Int64)
+        /// Stores some leases and removes others, unless they still have keys.
+        case leases([LeaseRow], removed: [Int64])
+        /// Replaces the users with those that the source had at a Unix time; nil if they were unchanged then.
+        case users(EtcdAuth?, second: Int64)
+        /// Records that the source equals the store, which makes a stopped or demoted cluster follow it.
+        case compared(source: String, clusterID: UInt64, second: Int64)
+        case passBarrier(UInt64)
+        case stop(reason: String, sourceRevision: Int64)
+        case finishTask(UInt64, refusal: String, retrySeconds: Int64)
+        case promote(task: UInt64)
+        case strayWrite(revision: Int64)
+    }
+
+    let change: Change
+    /// The Raft term and the `StandbyRecord.epoch` in which the change was decided; it is refused in any other.
+    let term: Term
+    let epoch: UInt64
+
+    package init(_ change: Change, term: Term, epoch: UInt64) {
+        (self.change, self.term, self.epoch) = (change, term, epoch)
+    }
+}

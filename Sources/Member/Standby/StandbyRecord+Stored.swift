@@ -1,0 +1,61 @@
+// StandbyRecord+Stored.swift: a standby's record in the table `meta`, and its summary in the state header.
+// Belongs here: reading and writing. Never here: which change is allowed (Executor+Standby.swift).
+
+package import Calls
+package import Etcd
+package import Storage
+
+/// What a state of the store may serve; two bits of `StateHeader.spare`, so that reads need no SQL to check it.
+package enum StoreAccess: UInt8, Sendable {
+    case readWrite, readOnly
+    /// A standby is copying a snapshot, so its keys must be neither served nor backed up.
+    case incomplete
+
+    static let headerShift: Int64 = 54
+
+    init(header: StateHeader) {
+        self = Self(rawValue: UInt8(header.spare >> Self.headerShift & 3)) ?? .incomplete
+    }
+
+    package var headerBits: Int64 { Int64(rawValue) << Self.headerShift }
+}
+
+extension StandbyRecord {
+    /// Reads the record; an ordinary cluster has an empty one.
+    package init(storedOn connection: Connection) throws(StorageError) {
+        guard let record = Self(valid: try MetaTable(connection: connection).bytes(.standby) ?? [])
+        else {
+            throw .incompatible(file: "db", found: "a standby record that cannot be decoded")
+        }
+        self = record
+    }
+
+    /// Throws if the database has only a part of a source's keys.
+    package static func checkComplete(on connection: Connection) throws(StorageError) {
+        guard try Self(storedOn: connection).phase == .copying else { return }
+        throw .incompatible(file: "db", found: "a standby's unfinished copy of its source")
+    }
+
+    package var access: StoreAccess {
+        phase == .copying ? .incomplete : phase.isReadOnly ? .readOnly : .readWrite
+    }
+
+    /// The error for a request that only the primary can serve.
+    package var refusal: RPCStatus {
+        let reason =
+            phase == .demoted
+            ? "it was demoted for a switch to another cluster"
+            : "it is a standby of \(source)"
+                + (phase == .stopped ? ", and has stopped following it" : "")
+        return RPCStatus(EtcdError.readOnly.code, "\(EtcdError.readOnly.rawValue): \(reason)")
+    }
+
+    /// Ends a task that a change of the phase has made obsolete.
+    mutating func refuseTask(_ reason: String) {
+        if !task.isFinished { (task.isFinished, task.refusal) = (true, reason) }
+    }
+
+    mutating func enter(_ phase: Phase) {
+        (self.phase, epoch, stopReason) = (phase, epoch + 1, "")
+    }
+}

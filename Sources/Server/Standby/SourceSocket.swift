@@ -1,0 +1,83 @@
+// SourceSocket.swift: a standby's gRPC connection to a member of its source.
+// Belongs here: TLS settings and waiting. Never here: which calls are made (Standby/SourceClient.swift).
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import Settings
+internal import Standby
+internal import Transport
+
+/// Confined to the standby's thread.
+final class SourceSocket: SourceConnection {
+    /// A wait checks for an interruption this often.
+    private static let sliceMilliseconds: UInt64 = 100
+
+    private let client: GRPCClient
+    private let isInterrupted: () -> Bool
+
+    /// Reads the certificates, so that a renewed one is used by the next connection.
+    init(to url: EndpointURL, _ settings: StandbySettings, isInterrupted: @escaping () -> Bool)
+        throws(StandbyFailure)
+    {
+        let target = ClientTarget(
+            host: url.host, port: url.scheme.isUnix ? nil : url.port,
+            tls: url.scheme.isSecure ? settings.tls : nil)
+        client = try Self.calling { () throws(ClientError) in try GRPCClient(to: target) }
+        self.isInterrupted = isInterrupted
+    }
+
+    func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure) {
+        try Self.calling { () throws(ClientError) in
+            try client.begin(method.path, request, token: token)
+            try client.flush()
+        }
+    }
+
+    func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool {
+        let deadline = MonotonicClock.now.advanced(milliseconds: milliseconds)
+        repeat {
+            guard !isInterrupted() else { throw .interrupted }
+            let slice = Int32(min(deadline.since(MonotonicClock.now), Self.sliceMilliseconds))
+            if try Self.calling({ () throws(ClientError) in try client.poll(milliseconds: slice) })
+            {
+                return true
+            }
+        } while MonotonicClock.now < deadline
+        return false
+    }
+
+    func next() throws(StandbyFailure) -> [UInt8]? { try Self.calling(client.next) }
+
+    func pipeline(_ method: Method, _ requests: [[UInt8]], token: String) throws(StandbyFailure)
+        -> [[UInt8]]
+    {
+        try Self.calling { () throws(ClientError) in
+            try client.pipeline(method.path, requests, token: token, timeoutMilliseconds: 5000).map
+            {
+                (result) throws(ClientError) in try result.get()
+            }
+        }
+    }
+
+    private static func calling<Result>(_ body: () throws(ClientError) -> Result)
+        throws(StandbyFailure) -> Result
+    {
+        do throws(ClientError) {
+            return try body()
+        } catch .refused(let status) {
+            throw .refused(status)
+        } catch {
+            throw .failed("\(error)")
+        }
+    }
+}
+
+extension StandbySettings {
+    fileprivate var tls: ClientTLS {
+        var tls = ClientTLS()
+        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (caFile, certFile, keyFile)
+        tls.skipsVerification = skipsVerification
+        return tls
+    }
+}

@@ -1,0 +1,83 @@
+// StandbyMetrics.swift: the metrics and the report of a standby.
+// Belongs here: names, help texts and the lag. Never here: when the state changes (StandbyThread.swift).
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import Standby
+internal import Synchronization
+
+/// A standby's state as this member last read it; thread-safe.
+final class StandbyMetrics: Sendable {
+    struct State {
+        var record = StandbyRecord.empty
+        var revision: Int64 = 0
+        /// When the last change arrived, in seconds since 1970.
+        var changeSecond: Int64 = 0
+        /// Nil unless this member leads.
+        var progress: StandbyProgress?
+    }
+
+    let state = Mutex(State())
+    private let started = MonotonicClock.now
+
+    init(_ registry: inout MetricRegistry) {
+        func gauge(
+            _ name: String, _ help: String,
+            _ value: @escaping @Sendable (StandbyReport, Int64) -> Double
+        ) {
+            registry.gauge(name, help).bind { [weak self] in
+                self.map { value($0.report, $0.state.withLock { $0.revision }) } ?? 0
+            }
+        }
+        gauge(
+            "martlet_standby_phase",
+            "0 on an ordinary cluster; 1 copying, 2 following, 3 stopped, 4 promoted, 5 demoted."
+        ) { report, _ in
+            Double(report.record.phase.rawValue)
+        }
+        gauge(
+            "martlet_standby_lag_seconds",
+            "On a standby's leader, the time since it last had all of the source's revisions."
+        ) { report, _ in
+            Double(report.lagMilliseconds) / 1000
+        }
+        gauge(
+            "martlet_standby_lag_revisions",
+            "On a standby's leader, the known revisions of the source that it lacks."
+        ) { report, revision in
+            Double(max(0, report.sourceRevision - revision))
+        }
+        gauge(
+            "martlet_standby_compared_timestamp_seconds",
+            "When the standby was last found equal to its source."
+        ) { report, _ in
+            Double(report.record.comparedSecond)
+        }
+        gauge(
+            "martlet_standby_former_source_written",
+            "1 if a client has written to the source since the promotion."
+        ) { report, _ in
+            report.record.strayRevision > 0 ? 1 : 0
+        }
+    }
+
+    /// Computed when asked, so that the lag keeps growing while the thread is blocked.
+    var report: StandbyReport {
+        let state = state.withLock { $0 }
+        return .with { report in
+            report.record = state.record
+            // A task's refusal may name a lease, and reports need no login.
+            report.record.task = .empty
+            guard let progress = state.progress, state.record.phase.isReadOnly else { return }
+            report.failure = progress.failure
+            guard state.record.phase != .demoted else { return }
+            report.sourceRevision = progress.sourceRevision
+            // A new leader knows only when the last change arrived, which is an upper bound.
+            report.lagMilliseconds =
+                progress.currentAt == nil && state.changeSecond > 0
+                ? 1000 * max(1, WallClock.secondsSince1970 - state.changeSecond)
+                : Int64(MonotonicClock.now.since(progress.currentAt ?? started))
+        }
+    }
+}

@@ -1,0 +1,194 @@
+// StandbyThread.swift: the thread that follows the source while this member leads a standby.
+// Belongs here: clocks, waiting for the replica, and log lines. Never here: any decision (Standby).
+
+internal import Calls
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Raft
+internal import Settings
+internal import Standby
+internal import Storage
+internal import Synchronization
+
+/// Runs on every member, because a member without the flags must still report that its cluster is a standby.
+final class StandbyThread: StandbyHost, @unchecked Sendable {
+    // @unchecked Sendable: `monitor` guards `awaited` and `outcome`; `thread` is the owner's, the rest the thread's.
+    private let configuration: Configuration
+    private let identity: Identity
+    private let pages: PageStore
+    private let spoolPath: String
+    private let inbox: ReplicaInbox
+    private let metrics: StandbyMetrics
+    private let logger: Logger
+    private let failures: RateLimitedWarning
+    private let reader: LoopStore
+    private let stopping = StopSignal()
+    private let ended = StopSignal()
+    private var thread: SystemThread?
+    private var follower: SourceFollower?
+    private var record: StandbyRecord?
+    private var readIndex = LogIndex.zero
+    private let monitor = Monitor()
+    private let responded = MonitorCondition()
+    private var awaited: UInt64 = 0
+    private var outcome: RequestOutcome?
+
+    private static let pollMilliseconds: UInt64 = 100
+    private static let ordinaryPollMilliseconds: UInt64 = 1000
+
+    init(
+        _ configuration: Configuration, _ identity: Identity, pages: PageStore, directory: String,
+        inbox: ReplicaInbox,
+        metrics: StandbyMetrics, logger: Logger
+    ) {
+        (self.configuration, self.identity, self.pages, spoolPath) = (
+            configuration, identity, pages, "\(directory)/db"
+        )
+        (self.inbox, self.metrics, self.logger, failures) = (
+            inbox, metrics, logger, RateLimitedWarning(logger)
+        )
+        reader = LoopStore(pages: pages) { _ in }
+    }
+
+    func start() {
+        thread = SystemThread { [self] in
+            while stopping.pause(until: step() * 1_000_000 + MonotonicClock.nanoseconds) {}
+            follower = nil
+            ended.trigger()
+        }
+    }
+
+    /// Abandons the thread if it is blocked, as in a DNS lookup.
+    func stop() {
+        stopping.trigger()
+        guard let thread = thread.take(),
+            !ended.pause(until: MonotonicClock.nanoseconds + 1_000_000_000)
+        else { return }
+        thread.join()
+    }
+
+    /// The term in which this member leads and has applied all earlier entries.
+    private var leadingTerm: Term? {
+        let (status, term) = (inbox.status, inbox.status.term)
+        return status.leader == identity.member && status.appliedTerm == term
+            && status.incarnation != 0 ? term : nil
+    }
+
+    /// Returns the pause before the next step, in milliseconds.
+    private func step() -> UInt64 {
+        guard
+            configuration.standby.isOn || inbox.status.access != .readWrite
+                || record?.phase.isReadOnly == true
+        else {
+            return Self.ordinaryPollMilliseconds
+        }
+        let term = leadingTerm
+        if term != follower?.term {
+            follower = term.map {
+                SourceFollower(
+                    configuration.standby, clusterID: identity.clusterID, term: $0, pages: pages,
+                    status: inbox.status,
+                    budget: configuration.memoryBudget, spoolPath: spoolPath, host: self)
+            }
+            metrics.state.withLock { $0.progress = term.map { _ in StandbyProgress() } }
+        }
+        publishRecord()
+        return follower?.step() ?? Self.pollMilliseconds
+    }
+
+    private func publishRecord() {
+        let index = inbox.status.applied
+        guard index != readIndex, inbox.status.incarnation != 0 else { return }
+        do throws(StorageError) {
+            try reader.read { (keys, view) throws(StorageError) in
+                let stored = try StandbyRecord(storedOn: keys.connection)
+                let second =
+                    try RevisionTimes(connection: keys.connection).span(atOrBefore: .max)?.second
+                    ?? 0
+                metrics.state.withLock {
+                    ($0.record, $0.revision, $0.changeSecond) = (stored, view.revision, second)
+                }
+                if stored.phase != record?.phase { log(stored, revision: view.revision) }
+                (record, readIndex) = (stored, index)
+            }
+        } catch {
+            logger.debug("failed to read the standby's record", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private func log(_ record: StandbyRecord, revision: Int64) {
+        var metadata: Logger.Metadata = ["source": "\(record.source)", "revision": "\(revision)"]
+        switch record.phase {
+        case .copying: logger.info("copying the source", metadata: metadata)
+        case .following: logger.info("following the source", metadata: metadata)
+        case .promoted:
+            logger.info("the cluster is promoted, and accepts writes", metadata: metadata)
+        case .demoted: logger.warning("the cluster is demoted, and refuses writes")
+        case .stopped:
+            metadata["reason"] = "\(record.stopReason)"
+            logger.error("stopped following the source; the data is kept", metadata: metadata)
+        default:
+            guard configuration.standby.isOn else { return }
+            logger.warning(
+                "this cluster is not a standby: --martlet-standby-of needs a new or a demoted cluster"
+            )
+        }
+    }
+
+    /// Called on the replica's thread.
+    func commandEnded(_ number: UInt64, _ result: RequestOutcome) {
+        monitor.withLock {
+            if number == awaited { outcome = result }
+            responded.signal()
+        }
+    }
+
+    // MARK: StandbyHost
+
+    var now: Tick { MonotonicClock.now }
+    var second: Int64 { WallClock.secondsSince1970 }
+    var isStopping: Bool { stopping.isTriggered || leadingTerm != follower?.term }
+
+    func connect(to endpoint: EndpointURL) throws(StandbyFailure) -> any SourceConnection {
+        try SourceSocket(to: endpoint, configuration.standby) { [unowned self] in
+            // A long wait must not hide a forced promotion from the metrics.
+            publishRecord()
+            return isStopping
+        }
+    }
+
+    func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome {
+        let number = monitor.withLock {
+            (awaited, outcome) = (awaited + 1, nil)
+            return awaited
+        }
+        // The size does not count against the queue, because there is only one command at a time.
+        var request = [
+            ReplicaRequest(origin: .sourceFollower(number), body: .follow(command), byteCount: 0)
+        ]
+        inbox.add(&request)
+        guard request.isEmpty else { return .failure(EtcdError.tooManyRequests.status) }
+        while !isStopping {
+            let result = monitor.withLock {
+                let end = MonotonicClock.nanoseconds + Self.pollMilliseconds * 1_000_000
+                if outcome == nil { responded.wait(monitor, untilNanoseconds: end) }
+                return outcome
+            }
+            guard let result else { continue }
+            publishRecord()
+            return result
+        }
+        throw .interrupted
+    }
+
+    func publish(_ progress: StandbyProgress) {
+        let former = metrics.state.withLock {
+            exchange(&$0.progress, with: progress)?.failure ?? ""
+        }
+        guard progress.failure != former else { return }
+        guard !progress.failure.isEmpty else { return logger.info("caught up with the source") }
+        failures.log("cannot follow the source", ["error": "\(progress.failure)"], at: now)
+    }
+}

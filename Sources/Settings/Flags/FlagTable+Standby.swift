@@ -1,0 +1,106 @@
+// FlagTable+Standby.swift: the flags of a standby, and their values; etcd has none.
+// Belongs here: names, defaults, help and cross-checks. Never here: connecting to the source (Server/Standby).
+
+package import Etcd
+internal import Member
+
+/// The source that a standby follows.
+package struct StandbySettings: Sendable, Equatable {
+    /// Empty unless the member is configured as a standby.
+    package var endpoints: [EndpointURL] = []
+    package var caFile = ""
+    package var certFile = ""
+    package var keyFile = ""
+    package var skipsVerification = false
+    package var user = ""
+    package var password = ""
+    package var compareInterval = Duration.zero
+    package var hasDefaultRetention = false
+
+    /// The history that a standby keeps without `--auto-compaction-retention`; Kubernetes keeps five minutes.
+    package static let retention = Duration.seconds(3600)
+
+    package var isOn: Bool { !endpoints.isEmpty }
+    /// The source's name in messages.
+    package var source: String { endpoints.map(\.description).joined(separator: ",") }
+}
+
+extension FlagTable {
+    /// The certificates come first, because they decide the scheme of an endpoint that has none.
+    static let standby: [Flag] = [
+        Flag(
+            "martlet-standby-cacert", default: "", .standby, .text(\.standby.caFile),
+            "CA certificates of the source. Defaults to the system's CAs."),
+        Flag(
+            "martlet-standby-cert", default: "", .standby, .text(\.standby.certFile),
+            "Client certificate for the source."),
+        Flag(
+            "martlet-standby-key", default: "", .standby, .text(\.standby.keyFile),
+            "Private key of that certificate."),
+        Flag(
+            "martlet-standby-of", default: "", .standby,
+            .custom(FlagValue.urlsPlaceholder) { text, configuration throws(ValueError) in
+                let isPlain =
+                    configuration.standby.caFile.isEmpty && configuration.standby.certFile.isEmpty
+                configuration.standby.endpoints = try MemberSeeds.words(of: text).map {
+                    (word) throws(ValueError) in
+                    try EndpointURL(
+                        word.contains("://") ? word : "\(isPlain ? "http" : "https")://\(word)")
+                }
+            },
+            "Client URLs of an etcd or Martlet cluster. A new cluster becomes a read-only standby of this source."
+        ),
+        Flag(
+            "martlet-standby-insecure-skip-tls-verify", default: "false", .standby,
+            .boolean(\.standby.skipsVerification),
+            "Skip verification of the source's certificate. Allows man-in-the-middle attacks."),
+        Flag(
+            "martlet-standby-user", default: "", .standby, .text(\.standby.user),
+            "NAME:PASSWORD, or NAME with --martlet-standby-password, of a user of the source with the role root."
+        ),
+        Flag(
+            "martlet-standby-password", default: "", .standby, .text(\.standby.password),
+            "Password of that user. Prefer the environment variable."),
+        Flag(
+            "martlet-standby-compare-interval", default: "5m", .standby,
+            .duration(\.standby.compareInterval, atLeast: .seconds(1)),
+            "Interval between comparisons with the source; at least 100 times as long as a comparison takes."
+        ),
+    ]
+}
+
+extension Configuration {
+    mutating func checkStandby(_ given: GivenSettings) throws(ConfigurationError) {
+        guard standby.isOn else {
+            // With an unset variable as the source, a new member would otherwise serve an empty store.
+            for flag in FlagTable.standby {
+                guard let setting = given.setting(flag.name), !setting.text.isEmpty else {
+                    continue
+                }
+                throw .conflict(
+                    text: "\(setting.label) needs the source's endpoints in --martlet-standby-of")
+            }
+            return
+        }
+        guard standby.certFile.isEmpty == standby.keyFile.isEmpty else {
+            throw .conflict(
+                text: "--martlet-standby-cert and --martlet-standby-key must be used together")
+        }
+        if standby.password.isEmpty,
+            case (let name, let password?) = standby.user.splitOnce(at: ":")
+        {
+            (standby.user, standby.password) = (name, password)
+        }
+        guard standby.user.isEmpty == standby.password.isEmpty else {
+            throw .conflict(text: "--martlet-standby-user and its password must be given together")
+        }
+        standby.hasDefaultRetention =
+            (given.setting("auto-compaction-retention")?.text ?? "").isEmpty
+        // Two single nodes with the default peer URL and token would have the same cluster ID.
+        if initialCluster.count == 1, !discovery.isOn, martletMembers.isEmpty,
+            given.setting("initial-cluster-token") == nil
+        {
+            initialClusterToken = "standby of \(standby.source)"
+        }
+    }
+}

@@ -1,0 +1,100 @@
+// LeaseMirror.swift: keeps a standby's leases equal to the source's, which has no watch for them.
+// Belongs here: polling, and whether leases are still renewed. Never here: the promotion itself.
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+/// The leases of one session.
+struct LeaseMirror {
+    private let store: StandbyStore
+    private let source: SourceClient
+    /// The stored TTLs by lease ID.
+    private var known: [Int64: Int64] = [:]
+    private(set) var schedule = Schedule(milliseconds: 5000, pauseFactor: 50)
+
+    init(_ store: StandbyStore, _ source: SourceClient) {
+        (self.store, self.source) = (store, source)
+    }
+
+    /// Stores the leases that changes refer to, so that no key arrives before its lease.
+    mutating func addLeases(of changes: [SourceChange]) throws(StandbyFailure) {
+        let ids = Set(changes.lazy.map(\.record.lease)).filter { $0 != 0 && known[$0] == nil }
+        try apply(try source.leases(ids.sorted()))
+    }
+
+    /// Adds and removes leases to match the source's list; returns the leases whose TTLs it has read.
+    ///
+    /// - Parameter readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
+    @discardableResult
+    mutating func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [SourceLease] {
+        let start = store.host.now
+        let ids = (try source.call(.leaseLeases, milliseconds: 15_000) as SourceLeaseList).ids
+        schedule.ran(from: start, to: store.host.now)
+        let (stored, listed) = (try store.leases(), Set(ids))
+        known = Dictionary(
+            uniqueKeysWithValues: stored.filter { listed.contains($0.id) }.map {
+                ($0.id, $0.timeToLive)
+            })
+        let leases = try source.leases(readsAll ? ids : ids.filter { known[$0] == nil })
+        try apply(leases, removed: stored.map(\.id).filter { !listed.contains($0) })
+        return leases
+    }
+
+    private mutating func apply(_ leases: [SourceLease], removed: [Int64] = [])
+        throws(StandbyFailure)
+    {
+        let changed = leases.filter { known.updateValue($0.granted, forKey: $0.id) != $0.granted }
+        try store.apply(
+            leases: changed.map {
+                LeaseRow(id: $0.id, timeToLive: $0.granted, remaining: $0.granted)
+            }, removed: removed)
+    }
+
+    /// The lease whose next renewal is furthest from being overdue; nil if all are overdue or never renewed.
+    ///
+    /// - Parameter interval: the longest time between two renewals, in seconds; 0 for half of the TTL.
+    func longestWait(among leases: [SourceLease], interval: Int64) throws(StandbyFailure) -> (
+        lease: SourceLease, seconds: Int64
+    )? {
+        #if SIMULATION
+            if StandbyBug.renewalsIgnored.isPlanted { return nil }
+        #endif
+        let waits = leases.map { lease in
+            // One second makes up for the rounding of `remaining`, and another for a late renewal.
+            let age = lease.granted - max(0, min(lease.remaining, 2 * lease.granted + 60))
+            return (
+                lease: lease,
+                seconds: (interval > 0 ? min(interval, lease.granted) : lease.granted / 2) + 2 - age
+            )
+        }
+        return try store.read { (keys, _) throws(StorageError) in
+            let isKubernetes = try keys.holdsKubernetes()
+            for wait in waits.filter({ $0.seconds > 0 }).sorted(by: { $0.seconds > $1.seconds })
+            where try !(keys.hasKubernetesObject(lease: wait.lease.id) ?? isKubernetes) {
+                return wait
+            }
+            return nil
+        }
+    }
+}
+
+// kube-apiserver uses leases only to delete objects after a while, and never renews one.
+extension KeyReader {
+    /// Whether a lease's first key has a Kubernetes object, possibly encrypted; nil if the lease has no keys.
+    fileprivate func hasKubernetesObject(lease id: Int64) throws(StorageError) -> Bool? {
+        var first: PackedRevision?
+        try forEachKey(ofLease: id, limit: 1) { first = $1.revision }
+        guard let first else { return nil }
+        return try withChange(at: first) { _, _, value in
+            value.starts(with: "k8s\0".utf8) || value.starts(with: "k8s:enc:".utf8)
+        }
+    }
+
+    fileprivate func holdsKubernetes() throws(StorageError) -> Bool {
+        try Bytes("/registry/namespaces/kube-system").withUnsafeBytes {
+            (key) throws(StorageError) in
+            try record(of: key)?.isLive == true
+        }
+    }
+}

@@ -1,0 +1,163 @@
+// SourceClient.swift: the calls that a standby makes to one member of its source.
+// Belongs here: requests, deadlines and logins. Never here: a call that changes a key, a lease or a user.
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Settings
+
+/// One connection with its login; it is not used again after any failure but `refused`.
+final class SourceClient {
+    /// Longer than an election of etcd; a member that takes longer is partitioned or hung.
+    private static let callMilliseconds: UInt64 = 3000
+    /// For calls whose work grows with the database.
+    static let scanMilliseconds: UInt64 = 120_000
+    /// etcd cannot reuse freed pages while it sends a snapshot, so a slower download is abandoned.
+    private static let snapshotBytesPerMillisecondMin: UInt64 = 1000
+    private static let leasesPerPipeline = 100
+
+    private let host: any StandbyHost
+    private let settings: StandbySettings
+    private let endpoint: EndpointURL
+    private let connection: any SourceConnection
+    private var token = ""
+
+    init(_ endpoint: EndpointURL, _ settings: StandbySettings, host: any StandbyHost)
+        throws(StandbyFailure)
+    {
+        (self.endpoint, self.settings, self.host) = (endpoint, settings, host)
+        connection = try host.connect(to: endpoint)
+        try logIn()
+    }
+
+    private func logIn() throws(StandbyFailure) {
+        guard !settings.user.isEmpty else { return }
+        token = ""
+        let request = AuthenticateRequest.with {
+            ($0.name, $0.password) = (settings.user, settings.password)
+        }
+        do throws(StandbyFailure) {
+            token =
+                (try attempt(.authenticate, request.encoded(), 4 * Self.callMilliseconds)
+                as LoginToken).token
+        } catch .refused(let status) where status.isAny(of: .authNotEnabled) {
+            return
+        }
+    }
+
+    /// Makes a unary call, and logs in again if the token has expired or the source's users have changed.
+    func call<Response: WireDecodable>(
+        _ method: Method, _ request: [UInt8] = [], milliseconds: UInt64 = callMilliseconds
+    ) throws(StandbyFailure) -> Response {
+        do throws(StandbyFailure) {
+            return try attempt(method, request, milliseconds)
+        } catch .refused(let status)
+            where status.isAny(of: .invalidAuthToken, .authRevisionOld, .userNameEmpty)
+        {
+            try logIn()
+            return try attempt(method, request, milliseconds)
+        }
+    }
+
+    private func attempt<Response: WireDecodable>(
+        _ method: Method, _ request: [UInt8], _ milliseconds: UInt64
+    ) throws(StandbyFailure) -> Response {
+        try connection.begin(method, request, token: token)
+        guard let message = try next(within: milliseconds), try next(within: milliseconds) == nil
+        else {
+            throw .failed("there is not exactly one response to \(method.path)")
+        }
+        return try Self.decode(message)
+    }
+
+    private func next(within milliseconds: UInt64) throws(StandbyFailure) -> [UInt8]? {
+        guard try connection.wait(milliseconds: milliseconds) else {
+            throw .failed(
+                "no response within \(milliseconds / 1000) s: the member hangs, or has no quorum")
+        }
+        return try connection.next()
+    }
+
+    static func decode<Response: WireDecodable>(_ message: [UInt8]) throws(StandbyFailure)
+        -> Response
+    {
+        guard let response = Response(valid: message) else {
+            throw .failed("a response cannot be decoded")
+        }
+        return response
+    }
+
+    /// The source's cluster ID and current revision, confirmed by its quorum.
+    func header() throws(StandbyFailure) -> ResponseHeader {
+        let probe = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }
+        do throws(StandbyFailure) {
+            return (try call(.range, probe.encoded()) as ReceivedHeaderResponse).header
+        } catch .refused(let status) where status.isAny(of: .readOnly) {
+            let response: StandbyResponse = try call(.standby)
+            guard response.record.phase == .demoted else { throw .refused(status) }
+            return response.header
+        }
+    }
+
+    /// The source's own phase; `none` for etcd and for older releases.
+    func phase() throws(StandbyFailure) -> StandbyRecord.Phase {
+        do throws(StandbyFailure) {
+            return (try call(.standby) as StandbyResponse).record.phase
+        } catch .refused(let status)
+            where status.code == .unimplemented || status.isAny(of: .leaseNotFound)
+        {
+            return .none
+        }
+    }
+
+    /// Returns those of the leases that still exist.
+    func leases(_ ids: [Int64]) throws(StandbyFailure) -> [SourceLease] {
+        var leases: [SourceLease] = []
+        for start in stride(from: 0, to: ids.count, by: Self.leasesPerPipeline) {
+            let requests = ids[start...].prefix(Self.leasesPerPipeline).map { id in
+                LeaseTimeToLiveRequest.with { $0.id = id }.encoded()
+            }
+            // The first call renews an expired login, and notices a hung member early.
+            leases.append(try call(.leaseTimeToLive, requests[0]))
+            for message in try connection.pipeline(
+                .leaseTimeToLive, Array(requests.dropFirst()), token: token)
+            {
+                leases.append(try Self.decode(message))
+            }
+        }
+        return leases.filter { (1...Executor.leaseTTLMax).contains($0.granted) }
+    }
+
+    /// Downloads a snapshot into a temporary file next to `path`.
+    func snapshot(beside path: String) throws(StandbyFailure) -> SourceSnapshot {
+        let spool = try spooling { () throws(CommandError) in try SourceSnapshot.Spool(beside: path)
+        }
+        try connection.begin(
+            .snapshot, SnapshotRequest.with { $0.wantsEtcd = true }.encoded(), token: token)
+        var deadline = host.now.advanced(milliseconds: Self.scanMilliseconds)
+        // Martlet measures its database before it sends the first part.
+        var timeout = Self.scanMilliseconds
+        while let message = try next(within: timeout) {
+            let part: SnapshotPart = try Self.decode(message)
+            try spooling { () throws(CommandError) in try spool.add(part) }
+            timeout = 5 * Self.callMilliseconds
+            deadline = deadline.advanced(
+                milliseconds: UInt64(part.blob.count) / Self.snapshotBytesPerMillisecondMin)
+            guard host.now < deadline else {
+                throw .failed("the snapshot arrives at less than 1 MB/s")
+            }
+        }
+        return try spooling { () throws(CommandError) in try spool.finish() }
+    }
+
+    /// Watches all keys on a second connection, whose flow control holds the events back during other calls.
+    func watch(after revision: Int64) throws(StandbyFailure) -> any SourceConnection {
+        let request = WatchCreateRequest.with {
+            ($0.key, $0.rangeEnd, $0.startRevision, $0.fragment) = ([0], [0], revision + 1, true)
+        }
+        let stream = try host.connect(to: endpoint)
+        try stream.begin(.watch, WatchRequest.create(request).encoded(), token: token)
+        return stream
+    }
+}

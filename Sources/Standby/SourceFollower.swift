@@ -1,0 +1,159 @@
+// SourceFollower.swift: what the leader of a standby does next, by the phase of its cluster.
+// Belongs here: connecting, stopping, and operators' tasks. Never here: threads and sockets (Server/Standby).
+// Source: Standby.md. All that a successor needs is in the replicated state, so any failure just ends the session.
+
+internal import Etcd
+package import Member
+package import Raft
+package import Settings
+package import Storage
+
+/// Follows the source during one Raft term of its member; confined to one thread, on which it blocks.
+package final class SourceFollower {
+    private static let idleMilliseconds: UInt64 = 100
+    private static let retryMillisecondsMax: UInt64 = 5000
+
+    private let settings: StandbySettings
+    private let clusterID: UInt64
+    private let spoolPath: String
+    private let store: StandbyStore
+    private var session: FollowSession?
+    private var formerSource = FormerSourceWatch()
+    private var endpointIndex = 0
+    private var failureCount = 0
+    /// How many endpoints have failed the current task.
+    private var taskFailures = (task: UInt64(0), count: 0)
+    private var nextAttempt = Tick(milliseconds: 0)
+
+    /// - Parameters:
+    ///   - term: a term in which this member leads and has applied an entry.
+    ///   - spoolPath: snapshots are stored temporarily next to this path.
+    package init(
+        _ settings: StandbySettings, clusterID: UInt64, term: Term, pages: PageStore,
+        status: SharedStatus,
+        budget: MemoryBudget, spoolPath: String, host: any StandbyHost
+    ) {
+        (self.settings, self.clusterID, self.spoolPath) = (settings, clusterID, spoolPath)
+        store = StandbyStore(pages, status: status, term: term, budget: budget, host: host)
+    }
+
+    package var term: Term { store.term }
+    private var now: Tick { store.host.now }
+    private var endpoint: EndpointURL {
+        settings.endpoints[endpointIndex % settings.endpoints.count]
+    }
+
+    /// Does the next piece of work, and returns how many milliseconds the caller should pause.
+    package func step() -> UInt64 {
+        do throws(StandbyFailure) {
+            try store.reload()
+            try settings.isOn ? advance() : refuseTask("the leader lacks --martlet-standby-of")
+        } catch {
+            session = nil
+            handle(error)
+        }
+        return session == nil ? Self.idleMilliseconds : 0
+    }
+
+    private func advance() throws(StandbyFailure) {
+        if let session {
+            if let task = store.task {
+                try store.apply(
+                    [.prepare, .promote].contains(task.request.action)
+                        ? session.run(task) : task.succeeded)
+            } else {
+                try session.step()
+            }
+            if store.record.phase != .following { self.session = nil }
+            guard now.since(store.progress.currentAt ?? Tick(milliseconds: 0)) < 1000,
+                failureCount > 0
+            else { return }
+            (failureCount, store.progress.failure) = (0, "")
+            return
+        }
+        guard store.task != nil || now >= nextAttempt else { return }
+        switch store.record.phase {
+        case .copying, .following, .demoted: try connect()
+        case .stopped where store.task != nil: try connect()
+        case .promoted where store.record.strayRevision == 0: try checkFormerSource()
+        default: break
+        }
+    }
+
+    private func connect() throws(StandbyFailure) {
+        let source = try SourceClient(endpoint, settings, host: store.host)
+        if store.record.phase == .demoted, try source.phase().isReadOnly {
+            throw .failed("that cluster has not been promoted yet")
+        }
+        let header = try source.header()
+        guard header.clusterID != clusterID else {
+            throw .failed(
+                "it has this cluster's own ID: name another source, or start the standby with empty data directories "
+                    + "and another --initial-cluster-token")
+        }
+        guard (1..<1 << 42).contains(header.revision) else {
+            throw .failed("its revision is out of range")
+        }
+        store.progress.sourceRevision = header.revision
+        let (record, action) = (store.record, store.task?.request.action)
+        guard record.phase != .following || header.clusterID == record.sourceClusterID else {
+            throw .diverged(
+                "the source is now cluster \(header.clusterID.idText) instead of \(record.sourceClusterID.idText): it "
+                    + "was restored or replaced")
+        }
+        // Attempts that keep failing take at most a fifth of the source's time.
+        let start = now
+        defer { nextAttempt = now.advanced(milliseconds: min(4 * now.since(start), 60_000)) }
+        if record.phase == .copying { try store.copy(from: source, at: header, beside: spoolPath) }
+        do throws(StandbyFailure) {
+            try follow(source)
+        } catch .diverged where action == .replace && record.phase != .copying {
+            try store.copy(from: source, at: header, beside: spoolPath)
+            try follow(source)
+        }
+    }
+
+    private func follow(_ source: SourceClient) throws(StandbyFailure) {
+        session = try FollowSession(
+            store, source, at: try source.header(), settings, spoolPath: spoolPath)
+    }
+
+    private func checkFormerSource() throws(StandbyFailure) {
+        nextAttempt = now.advanced(milliseconds: Self.retryMillisecondsMax)
+        let source = try SourceClient(endpoint, settings, host: store.host)
+        guard try !source.phase().isReadOnly else { return }
+        let header = try source.header()
+        // The source's address may have been moved to this cluster.
+        if header.clusterID != clusterID { try formerSource.check(source, at: header, in: store) }
+    }
+
+    private func handle(_ failure: StandbyFailure) {
+        guard failure != .interrupted, settings.isOn else { return }
+        let reason = "\(endpoint): \(failure)"
+        (endpointIndex, failureCount) = (endpointIndex + 1, failureCount + 1)
+        let rounds = UInt64(min(failureCount / settings.endpoints.count, 8))
+        let pause = min(Self.idleMilliseconds << rounds, Self.retryMillisecondsMax)
+        nextAttempt = max(nextAttempt, now.advanced(milliseconds: pause))
+        if store.record.phase != .promoted { store.progress.failure = reason }
+        let task = store.task?.number ?? 0
+        taskFailures = (task, task == taskFailures.task ? taskFailures.count + 1 : 1)
+        do throws(StandbyFailure) {
+            if case .diverged = failure {
+                if store.record.phase == .following {
+                    try store.apply(
+                        .stop(reason: reason, sourceRevision: store.progress.sourceRevision))
+                }
+            } else if taskFailures.count <= settings.endpoints.count {
+                return
+            }
+            try refuseTask(reason)
+        } catch {
+            // The next attempt finds the same difference, because it starts with a comparison.
+            return
+        }
+    }
+
+    private func refuseTask(_ reason: String) throws(StandbyFailure) {
+        if let task = store.task { try store.apply(task.refused(reason)) }
+    }
+}

@@ -1,0 +1,83 @@
+// StandbyHost.swift: what a `SourceFollower` needs from the process that runs it.
+// Belongs here: the interfaces and their errors. Never here: sockets and threads (Server/Standby).
+
+package import Calls
+package import Etcd
+package import Member
+internal import Offline
+
+/// Why a step of a standby failed.
+package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
+    /// The process is stopping, this member no longer leads, or an operator has changed the phase.
+    case interrupted
+    /// The source rejected a call.
+    case refused(RPCStatus)
+    /// Another attempt may succeed.
+    case failed(String)
+    /// The source does not continue the standby's history, or that can no longer be proved.
+    case diverged(String)
+
+    package var description: String {
+        switch self {
+        case .interrupted: "the leader or the phase of the standby has changed"
+        case .refused(let status):
+            status.message
+                + (status.isAny(of: .userNameEmpty, .userNotFound, .permissionDenied)
+                    ? ": --martlet-standby-user or the certificate must name a user with the role root"
+                    : "")
+        case .failed(let reason), .diverged(let reason): reason
+        }
+    }
+}
+
+/// A blocking connection to one member of the source, with one call at a time.
+package protocol SourceConnection: AnyObject {
+    func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure)
+    /// Waits until `next` would not block; returns false after the timeout.
+    func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool
+    /// Returns the next response, or nil at the end of the call.
+    func next() throws(StandbyFailure) -> [UInt8]?
+    /// Makes unary calls concurrently, and returns their responses in order.
+    func pipeline(_ method: Method, _ requests: [[UInt8]], token: String) throws(StandbyFailure)
+        -> [[UInt8]]
+}
+
+/// The clocks, the connections and the replica of one member.
+package protocol StandbyHost: AnyObject {
+    var now: Tick { get }
+    /// The wall clock, in seconds since 1970.
+    var second: Int64 { get }
+    var isStopping: Bool { get }
+    func connect(to endpoint: EndpointURL) throws(StandbyFailure) -> any SourceConnection
+    /// Blocks until the replica has committed or refused a command.
+    func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome
+    /// Called whenever the progress changes.
+    func publish(_ progress: StandbyProgress)
+}
+
+/// What the leader of a standby knows of its source.
+package struct StandbyProgress: Sendable {
+    /// The standby has every revision that the source had at this time; nil if this leader has never caught up.
+    package internal(set) var currentAt: Tick?
+    package internal(set) var sourceRevision: Int64 = 0
+    /// Why the last attempt failed; empty once the standby has caught up again.
+    package internal(set) var failure = ""
+
+    package init() {}
+}
+
+extension RPCStatus {
+    /// Compares only the texts, because the codes differ between releases of etcd.
+    func isAny(of errors: EtcdError...) -> Bool {
+        errors.contains { message.hasPrefix($0.rawValue) }
+    }
+}
+
+/// Runs an operation on a downloaded snapshot.
+func spooling<Result>(_ body: () throws(CommandError) -> Result) throws(StandbyFailure) -> Result {
+    do throws(CommandError) {
+        return try body()
+    } catch {
+        throw .failed("\(error)")
+    }
+}

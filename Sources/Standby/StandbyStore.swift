@@ -1,0 +1,128 @@
+// StandbyStore.swift: the standby's own data, as its leader reads and changes it during one Raft term.
+// Belongs here: local reads, and sending commands. Never here: calls to the source (SourceClient.swift).
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Raft
+internal import Storage
+
+/// Each command is committed and published before the next is sent, so reads see all earlier commands.
+final class StandbyStore {
+    let host: any StandbyHost
+    let term: Term
+    let budget: MemoryBudget
+    private let reader: LoopStore
+    private let status: SharedStatus
+    private(set) var record = StandbyRecord.empty
+    private(set) var revision: Int64 = 1
+    private var readIndex: LogIndex?
+    var progress = StandbyProgress() {
+        didSet { host.publish(progress) }
+    }
+
+    private static let leasesPerCommand = 1000
+
+    init(
+        _ pages: PageStore, status: SharedStatus, term: Term, budget: MemoryBudget,
+        host: any StandbyHost
+    ) {
+        (self.status, self.term, self.budget, self.host) = (status, term, budget, host)
+        reader = LoopStore(pages: pages) { _ in }
+    }
+
+    /// The size at which a command with changes is sent; it is small, because each key may dirty another page.
+    var commandBytes: Int { min(512 << 10, budget.limitBytes / 2048) }
+
+    /// The operator's request that this leader has to execute.
+    var task: StandbyTask? {
+        record.task.term == term.rawValue && !record.task.isFinished ? record.task : nil
+    }
+
+    func read<Result>(_ body: (KeyReader, StoreView) throws(StorageError) -> Result)
+        throws(StandbyFailure) -> Result
+    {
+        do throws(StorageError) {
+            return try reader.read(body)
+        } catch {
+            throw .failed("the standby cannot read its database: \(error)")
+        }
+    }
+
+    /// Reloads the record and the revision.
+    ///
+    /// - Parameter ownChanges: how often the caller has changed the phase since the last reload.
+    /// - Throws: `interrupted` if an operator has changed it too, which makes the work in progress obsolete.
+    func reload(ownChanges: UInt64 = 0) throws(StandbyFailure) {
+        guard status.term == term, !host.isStopping else { throw .interrupted }
+        let (index, epoch) = (status.applied, record.epoch)
+        guard index != readIndex else { return }
+        (record, revision) = try read { (keys, view) throws(StorageError) in
+            (try StandbyRecord(storedOn: keys.connection), view.revision)
+        }
+        readIndex = index
+        guard record.epoch == epoch + ownChanges else { throw .interrupted }
+    }
+
+    @discardableResult
+    func apply(_ change: StandbyCommand.Change) throws(StandbyFailure) -> [UInt8] {
+        switch try host.execute(StandbyCommand(change, term: term, epoch: record.epoch)) {
+        case .message(let response):
+            try reload(ownChanges: changesPhase(change) ? 1 : 0)
+            return response
+        case .failure(EtcdError.keyNotFound.status):
+            try reload()
+            throw .diverged(
+                "a change of the source after revision \(revision) does not fit the standby's keys")
+        case .failure(EtcdError.requestTooLarge.status):
+            throw .failed(
+                "a change after revision \(revision) exceeds the memory limit of a member of the standby"
+            )
+        case .notTaken, .failure(EtcdError.leaderChanged.status),
+            .failure(EtcdError.canceled.status):
+            throw .interrupted
+        case .failure(let status):
+            throw .failed("the standby cannot store a change: \(status.message)")
+        }
+    }
+
+    private func changesPhase(_ change: StandbyCommand.Change) -> Bool {
+        switch change {
+        case .beginCopy, .endCopy, .stop, .promote: true
+        case .compared: record.phase != .following
+        default: false
+        }
+    }
+
+    func leases() throws(StandbyFailure) -> [LeaseRow] {
+        try read { (keys, _) throws(StorageError) in
+            try LeaseTable(connection: keys.connection).all()
+        }
+    }
+
+    func apply(leases: [LeaseRow], removed: [Int64] = []) throws(StandbyFailure) {
+        let count = Self.leasesPerCommand
+        for start in stride(from: 0, to: max(leases.count, removed.count), by: count) {
+            try apply(
+                .leases(
+                    Array(leases.dropFirst(start).prefix(count)),
+                    removed: Array(removed.dropFirst(start).prefix(count))))
+        }
+    }
+
+    /// The last revision of `changes` that a client wrote; the deletion of a leased key may be a mere expiry.
+    func lastWrite(in changes: [SourceChange]) throws(StandbyFailure) -> Int64? {
+        if let last = changes.last?.record, last.isLive { return last.revision.main }
+        return try read { (keys, _) throws(StorageError) -> Int64? in
+            for change in changes.reversed() {
+                let known = try change.key.withUnsafeBytes { (key) throws(StorageError) in
+                    try keys.record(of: key)
+                }
+                if change.record.isLive || known?.isLive == true && known?.lease == 0 {
+                    return change.record.revision.main
+                }
+            }
+            return nil
+        }
+    }
+}

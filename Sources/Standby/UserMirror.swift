@@ -1,0 +1,55 @@
+// UserMirror.swift: keeps a standby's users and roles equal to the source's.
+// Belongs here: detecting a change. Never here: storing users (Member/Standby/Executor+Following.swift).
+// Only a snapshot has password hashes, so one is downloaded after each change.
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Storage
+
+/// The users of one session.
+struct UserMirror {
+    private let store: StandbyStore
+    private let source: SourceClient
+    private let spoolPath: String
+    private(set) var schedule = Schedule(milliseconds: 10_000, pauseFactor: 20)
+
+    init(_ store: StandbyStore, _ source: SourceClient, spoolPath: String) {
+        (self.store, self.source, self.spoolPath) = (store, source, spoolPath)
+    }
+
+    /// Copies the users if they have changed.
+    ///
+    /// - Parameter confirms: whether to rule out an undetectable change too, and to record that they are current.
+    mutating func synchronize(confirms: Bool) throws(StandbyFailure) {
+        let (start, second) = (store.host.now, store.host.second)
+        if try hasChanged() ?? confirms {
+            let snapshot = try source.snapshot(beside: spoolPath)
+            try store.apply(.users(try spooling(snapshot.users), second: second))
+        } else if confirms {
+            try store.apply(.users(nil, second: second))
+        }
+        schedule.ran(from: start, to: store.host.now)
+    }
+
+    /// Returns nil if only a snapshot can tell.
+    private func hasChanged() throws(StandbyFailure) -> Bool? {
+        let ours = try store.read { (keys, _) throws(StorageError) in
+            try AuthState.read(on: keys.connection)
+        }
+        do throws(StandbyFailure) {
+            let theirs: SourceAuthStatus = try source.call(.authStatus)
+            return theirs.isEnabled != ours.isEnabled
+                || max(1, theirs.revision) != store.record.authRevision
+        } catch .refused(let status) where status.code == .unimplemented {
+            // etcd 3.4 does not report its auth revision.
+            let users = (try source.call(.userList) as SourceNames).names.map(\.array)
+            let roles = (try source.call(.roleList) as SourceNames).names.map(\.array)
+            guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else {
+                return true
+            }
+            return users.isEmpty && roles.isEmpty ? false : nil
+        }
+    }
+}
