@@ -18,14 +18,16 @@ import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
+from types import SimpleNamespace
 
 import grpc
 import pytest
 
 from auth import READWRITE, ROOT_PASSWORD, Auth
+from balancer import Balancer
 from certs import make_cluster_certificates
 from cluster import Cluster, wait_until
-from migration import tool
+from migration import martlet, refused, tool
 from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instances
 from server import HOST, is_etcd
 from test_auth_cluster import GuardedCluster, settled
@@ -41,12 +43,12 @@ FLAGS = ("--bcrypt-cost=4", *(("--client-cert-auth=false",) if is_etcd() else ()
 class Guarded:
     """The members, and the instances that they guard."""
 
-    def __init__(self, cluster: Cluster, patroni: str) -> None:
+    def __init__(self, cluster: Cluster, patroni: str, through=None) -> None:
         self.cluster = cluster
         self.users = GuardedCluster(cluster)
         self.users.auth().make(
             USER, PASSWORD, (READWRITE, NAMESPACE.encode(), NAMESPACE.encode()[:-1] + b"0"))
-        self.postgres = Instances(cluster, cluster.certificates.client, USER, PASSWORD, patroni=patroni)
+        self.postgres = Instances(through or cluster, cluster.certificates.client, USER, PASSWORD, patroni=patroni)
         self.postgres.wait_healthy().sql("CREATE TABLE rows (number int PRIMARY KEY)")
         self._last = 0
 
@@ -258,4 +260,45 @@ def test_an_in_place_migration_is_no_failover(patroni: str, tmp_path) -> None:
         assert (after["timeline"], after["postmaster_start_time"]) == (
             before["timeline"], before["postmaster_start_time"])
         guarded.insert()
+        guarded.check_rows()
+
+
+@pytest.mark.martlet
+def test_a_switch_to_a_standby_is_no_failover(tmp_path) -> None:
+    """Patroni reaches its store through a load balancer, which is cut and then pointed at the promoted standby."""
+    files = make_cluster_certificates(tmp_path, [HOST, "localhost"])
+    flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
+    with Cluster(3, certificates=files, flags=flags, start=False) as source, ExitStack() as stack:
+        for member in source.members:
+            member.executable = tool("etcd-3.5")
+            member.start(wait=False)
+        for _ in range(6):
+            source.hand_over(source.members[source.follower()])
+        balancer = stack.enter_context(Balancer(source.members[0].port))
+        guarded = Guarded(source, PATRONIS[-1], through=SimpleNamespace(certificates=files, members=[balancer]))
+        stack.callback(guarded.close)
+        login = (f"cacert={files.ca}", f"cert={files.client.cert}", f"key={files.client.key}",
+                 f"user=root:{ROOT_PASSWORD}")
+        standby = stack.enter_context(Cluster(3, certificates=files, flags=(
+            *flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
+            *(f"--martlet-standby-{each}" for each in login))))
+        promote = ("promote", "--renewal-interval=2s", f"--endpoints={standby.endpoints}",
+                   *(f"--{each}" for each in login))
+        postgres = guarded.postgres
+        primary, held = postgres.wait_healthy(), guarded.leader_key()
+        before = primary.state()
+        wait_until(lambda: martlet(*promote, "--dry-run", status=None).returncode == 0, "the standby's copy")
+        refused(*promote, saying="not promoted")
+        balancer.point_at(None)
+        martlet(*promote)
+        balancer.point_at(standby.members[0].port)
+        guarded.cluster, switched = standby, time.time()
+        while not all(instance.state().get("dcs_last_seen", 0) > switched + TTL + 5 for instance in postgres.all):
+            assert guarded.leader_key() == held
+            assert time.time() < switched + 120, "Patroni does not accept the standby"
+            guarded.insert()
+            time.sleep(0.5)
+        after = primary.state()
+        assert (after["timeline"], after["postmaster_start_time"]) == (
+            before["timeline"], before["postmaster_start_time"])
         guarded.check_rows()

@@ -1,0 +1,315 @@
+"""test_standby.py: a standby follows a real etcd or Martlet, and is promoted.
+
+Belongs here: what Standby.md promises, on real processes. Never here: random faults (Tests/ServerTests/Standby), or
+lag and cost (Benchmarks/standby.py).
+"""
+
+from __future__ import annotations
+
+import shutil
+import signal
+import threading
+import time
+from contextlib import ExitStack, contextmanager
+
+import grpc
+import pytest
+
+from archives import contents, next_second, restored, wait_archived
+from auth import READWRITE, ROOT_PASSWORD, Auth, Guarded
+from client import Client, op_put, prefix_end
+from cluster import Cluster, wait_until
+from migration import etcdutl, events, everything, fill, leases, martlet, refused, restore_flags, serving, tool
+from server import Server, free_port, make_certificates
+from status import finding, status
+
+pytestmark = pytest.mark.martlet
+SOURCES = ["3.4", "3.5", pytest.param("", id="martlet")]
+FAST = "--martlet-standby-compare-interval=1s"
+
+
+def at(server):
+    return f"--endpoints={server.url}"
+
+
+def state(server):
+    return status(at(server))["standby"] or {}
+
+
+def wait_following(server):
+    wait_until(lambda: (now := state(server)).get("phase") == "following" and now["compared"], "a comparison")
+
+
+def error_of(call):
+    with pytest.raises(grpc.RpcError) as raised:
+        call()
+    return raised.value.details()
+
+
+def reach(client, revision):
+    wait_until(lambda: client.status().header.revision >= revision, f"revision {revision} on the standby")
+
+
+def local(client):
+    return {item.key: item.value for item in client.prefix(b"/", serializable=True).kvs}
+
+
+def archiving(folder):
+    return f"--martlet-backup-dir={folder}", "--martlet-backup-continuous", "--martlet-backup-rpo=1s"
+
+
+@contextmanager
+def repeating(action):
+    done = threading.Event()
+
+    def run():
+        while not done.wait(0.05):
+            action()
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as made:
+        yield made
+
+
+@pytest.fixture
+def follow(stack):
+    def start(source, *flags):
+        server, client = stack.enter_context(serving(flags=(f"--martlet-standby-of={source.url}", *flags)))
+        wait_following(server)
+        return server, client
+    return start
+
+
+def restart(stack, server):
+    """Starts a stopped server, and returns a new client: an old one would wait before it reconnects."""
+    server.start()
+    return stack.enter_context(Client(server.endpoint))
+
+
+@pytest.mark.parametrize("release", SOURCES)
+def test_it_has_every_revision_and_lease_and_resumes_after_a_kill(release, stack, follow):
+    source, theirs = stack.enter_context(serving(etcd=release))
+    fill(theirs, 150)
+    first = theirs.revision() - 20
+    theirs.compact(first)
+    standby, ours = follow(source, FAST)
+    lease = theirs.grant(700).ID
+    theirs.txn(success=[op_put(b"/t/%d" % n, b"v", lease=lease) for n in range(100)])
+    standby.kill()
+    for number in range(4):  # together they need fragments
+        theirs.txn(success=[op_put(b"/big/%d" % n, bytes([number]) * 200_000) for n in range(4)])
+    theirs.delete(b"/t/1", b"/t/5")
+    ours = restart(stack, standby)
+    reach(ours, last := theirs.revision())
+    assert everything(ours) == everything(theirs)
+    assert events(ours, first + 1, last) == events(theirs, first + 1, last)
+    theirs.revoke(lease)
+    theirs.grant(900)
+    wait_until(lambda: leases(ours) == leases(theirs), "equal leases")
+    for number in range(20):
+        theirs.put(b"/k", b"%d" % number)
+        assert ours.get(b"/k").value == b"%d" % number
+    theirs.compact(last := theirs.revision())  # HashKV is refused at this revision
+    standby.restart()
+    wait_until(lambda: state(standby).get("compared_revision") == last, "a comparison after the compaction")
+    assert theirs.revision() == last
+
+
+def test_writes_are_refused_and_nothing_expires_without_the_source(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    standby, ours = follow(source)
+    lease = theirs.grant(5).ID
+    reach(ours, theirs.put(b"/lock", lease=lease).header.revision)
+    source.kill()
+    assert "cannot confirm" in error_of(lambda: ours.get(b"/lock"))
+    for write in (lambda: ours.put(b"k"), lambda: ours.delete(b"/lock"), lambda: ours.grant(5),
+                  lambda: ours.revoke(lease), lambda: ours.keepalive().ping(lease), lambda: Auth(ours).add_role("r")):
+        assert f"standby of {source.url}" in error_of(write)
+    finding("standby-lag", at(standby), saying="cannot connect")
+    refused("promote", at(standby), saying="cannot connect")
+    time.sleep(2)
+    assert local(ours) == {b"/lock": b""}
+
+
+def test_an_unfinished_copy_is_neither_served_nor_promoted(stack, tmp_path):
+    standby, ours = stack.enter_context(serving(flags=(f"--martlet-standby-of=127.0.0.1:{free_port()}",)))
+    assert "not finished copying" in error_of(lambda: local(ours))
+    for command in (["promote", "--force", "--yes"], ["snapshot", "save", tmp_path / "file"], ["shell", "SELECT 1"]):
+        refused(*command, at(standby), saying="not finished copying")
+    standby.stop()
+    refused("export", standby.data_dir, f"--output={tmp_path}/file", saying="unfinished copy")
+
+
+@pytest.mark.parametrize("release", SOURCES)
+def test_users_and_passwords_follow(release, stack, follow):
+    source, _ = stack.enter_context(serving(etcd=release, flags=("--bcrypt-cost=4",)))
+    standby, ours = follow(source, f"--martlet-standby-user=root:{ROOT_PASSWORD}")
+    guarded = Guarded(source.endpoint)
+    stack.callback(guarded.close)
+    guarded.auth.make("app", "old", (READWRITE, b"/app"))
+    wait_until(lambda: Auth(ours).status().enabled, "authentication on the standby")
+    assert "user name is empty" in error_of(lambda: local(ours))
+    guarded.auth.change_password("app", "new")
+    refused("promote", at(standby), saying="--user")
+    martlet("promote", at(standby), f"--user=root:{ROOT_PASSWORD}")
+    assert "authentication failed" in error_of(lambda: Auth(ours).authenticate("app", "old"))
+    guarded.user("app", "new", standby.endpoint).put(b"/app")
+    assert ROOT_PASSWORD not in standby.log()
+
+
+def test_client_certificates(stack, follow, tmp_path):
+    files = make_certificates(tmp_path)
+    source = stack.enter_context(Server(certificates=files, client_cert_auth=True, executable=tool("etcd-3.5")))
+    _, ours = follow(source, f"--martlet-standby-cacert={files.ca}", f"--martlet-standby-cert={files.client_cert}",
+                     f"--martlet-standby-key={files.client_key}")
+    assert ours.revision() == 1
+
+
+@pytest.mark.parametrize("writes", [0, 30])
+def test_an_emptied_source_stops_it_and_is_recovered_from_it(writes, stack, follow, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    for number in range(10):
+        theirs.put(b"/%d" % number, b"v")
+    standby, ours = follow(source)
+    kept = local(ours)
+    standby.stop()
+    source.stop()
+    shutil.rmtree(source.data_dir)
+    theirs = restart(stack, source)
+    for number in range(writes):
+        theirs.put(b"other%d" % number)
+    ours = restart(stack, standby)
+    assert finding("standby-stopped", at(standby))[1]["exit"] == 2
+    refused("resync", at(standby), saying="--replace")
+    refused("resync", "--replace", "--yes", at(standby), saying="empty data directories")
+    refused("promote", at(standby), saying="stopped following")
+    assert local(ours) == kept
+    martlet("undo", "/", "--to=11", f"--from={standby.url}", "--yes", at(source))
+    assert contents(theirs) == kept
+
+
+def test_a_resync_records_its_gap_and_keeps_the_old_timeline(stack, follow, tmp_path):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    theirs.put(b"/gone", b"v" * 5000)
+    standby, ours = follow(source, *archiving(tmp_path))
+    wait_archived(tmp_path, before := theirs.put(b"/gone", b"w" * 5000).header.revision)
+    standby.stop()
+    theirs.delete(b"/gone")
+    theirs.compact(after := theirs.put(b"/new", b"v").header.revision)
+    ours = restart(stack, standby)
+    finding("standby-stopped", at(standby), saying="compacted")
+    with ours.watch() as watch:
+        watch.create(b"/", prefix_end(b"/"))
+        martlet("resync", "--replace", "--yes", at(standby))
+        assert watch.receive().compact_revision == after
+    assert state(standby)["gap"] == [before, after]
+    wait_archived(tmp_path, theirs.put(b"/later", b"v").header.revision)
+    with restored(tmp_path) as newest, restored(tmp_path, f"--to={before}") as old:
+        assert contents(newest) == local(ours) == contents(theirs)
+        assert contents(old) == {b"/gone": b"w" * 5000}
+        newest.put(b"writable")
+
+
+@pytest.mark.timed
+def test_undo_and_export_by_time_after_a_compaction(stack, follow, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    theirs.put(b"/a", b"1")
+    standby, ours = follow(source, *archiving(place := tmp_path / "backups"))
+    wait_archived(place, 2)
+    moment = next_second()
+    for origin in (standby.url, place):
+        wait_archived(place, revision := theirs.delete(b"/a").header.revision)
+        theirs.compact(revision)
+        martlet("undo", "/", f"--to={moment}", f"--from={origin}", "--yes", at(source))
+        assert contents(theirs) == {b"/a": b"1"}
+    martlet("export", place, f"--to={moment}", f"--output={tmp_path}/past.db")
+    past = stack.enter_context(Server(executable=tool("etcd-3.5"), start=False))
+    etcdutl("snapshot", "restore", tmp_path / "past.db", *restore_flags(past))
+    assert restart(stack, past).get(b"/a").mod_revision == 2
+    standby.stop()
+    theirs.put(b"/a", b"2")
+    unknown = next_second()
+    revision = theirs.put(b"/a", b"3").header.revision
+    reach(restart(stack, standby), revision)
+    refused("undo", "/", f"--to={unknown}", f"--from={standby.url}", "--yes", at(source), saying="no times")
+
+
+def test_a_planned_switch_waits_for_the_clients(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    standby, ours = follow(source)
+    with repeating(lambda: theirs.put(b"/k")):
+        martlet("promote", "--dry-run", at(standby))
+        refused("promote", "--quiet-period=30s", at(standby), saying="just written")
+    lease = theirs.grant(600).ID
+    revision = theirs.put(b"/lock", lease=lease).header.revision
+    refused("promote", at(standby), saying="exceeds --wait")
+    with theirs.keepalive() as stream, repeating(lambda: stream.ping(lease)):
+        refused("promote", "--renewal-interval=3s", at(standby), saying="renewing")
+    assert f"revision {revision}," in martlet("promote", "--renewal-interval=1s", at(standby)).stdout
+    assert "already" in martlet("promote", "--force", "--yes", at(standby)).stdout
+    assert ours.put(b"/k").header.revision == revision + 1
+    assert len(events(ours, revision, revision + 1)) == 2
+    assert ours.keepalive().ping(lease).TTL == 600
+    theirs.revoke(lease)
+    theirs.put(b"/stray")
+    finding("former-source-written", at(standby), saying=f"wrote revision {revision + 2}")
+
+
+def test_a_forced_promotion_raises_the_revision_on_a_new_timeline(stack, follow, tmp_path):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    standby, ours = follow(source, *archiving(tmp_path))
+    wait_archived(tmp_path, revision := theirs.put(b"/a", b"1").header.revision)
+    source.end(signal.SIGKILL)
+    refused("promote", "--force", at(standby), saying="nothing was changed")
+    with ours.watch() as watch:
+        watch.create(b"/a", start_revision=revision + 5)
+        assert "may be lost" in martlet("promote", "--force", "--yes", at(standby)).stdout
+        assert watch.receive().compact_revision == revision + 10**9
+    wait_archived(tmp_path, ours.put(b"/b", b"2").header.revision)
+    martlet("backup", "verify", tmp_path)
+    with restored(tmp_path) as newest, restored(tmp_path, f"--to={revision}") as old:
+        assert (contents(newest), contents(old)) == ({b"/a": b"1", b"/b": b"2"}, {b"/a": b"1"})
+
+
+@pytest.mark.cluster
+def test_two_martlet_sites_switch_there_and_back(stack):
+    one, first = stack.enter_context(serving())
+    first.put(b"/lock", lease=(lease := first.grant(600).ID))
+    site = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={one.url}",)))
+    two = site.members[site.follower()]
+    wait_following(two)
+    one.flags.append(f"--martlet-standby-of={site.endpoints}")
+    one.stop()
+    clients = {one: restart(stack, one), two: site.client(two)}
+    for old, new in ((one, two), (two, one)):
+        revision = clients[old].put(b"/k").header.revision
+        martlet("demote", "--yes", at(old))
+        for request in (clients[old].put, clients[old].get):
+            assert "demoted" in error_of(lambda request=request: request(b"/k"))
+        martlet("promote", at(new))
+        assert clients[new].put(b"/k").header.revision == revision + 1
+        assert clients[new].keepalive().ping(lease).TTL == 600
+        reach(clients[old], revision + 1)
+        assert everything(clients[old]) == everything(clients[new])
+
+
+@pytest.mark.cluster
+def test_a_hung_source_member_is_left(stack):
+    source = stack.enter_context(Cluster(3))
+    source.hand_over(source.members[1])
+    standby, ours = stack.enter_context(serving(flags=(f"--martlet-standby-of={source.endpoints}",)))
+    wait_following(standby)
+    source.members[0].pause()
+    reach(ours, source.client(1).put(b"/k", b"v").header.revision)
+    assert local(ours) == {b"/k": b"v"}
