@@ -72,6 +72,27 @@ tests:
           - {labels: '{alertname="MartletArchiveLagging", job="strict"}', value: 1}
           - {labels: '{alertname="MartletArchiveGap", job="gap"}', value: 1}
           - {labels: '{alertname="MartletArchiveConflict", job="copied"}', value: 1}
+  - name: one standby follows, one lags, one has stopped, and one has a source that is still written
+    interval: 1m
+    input_series:
+      - {series: 'martlet_standby_phase{job="etcd"}', values: 2x90}
+      - {series: 'martlet_standby_lag_seconds{job="etcd"}', values: 0.2x90}
+      - {series: 'martlet_standby_compared_timestamp_seconds{job="etcd"}', values: 0+60x90}
+      - {series: 'martlet_standby_phase{job="late"}', values: 2x90}
+      - {series: 'martlet_standby_lag_seconds{job="late"}', values: 0+60x90}
+      - {series: 'martlet_standby_compared_timestamp_seconds{job="late"}', values: 0x90}
+      - {series: 'martlet_standby_phase{job="restored"}', values: 3x90}
+      - {series: 'martlet_standby_phase{job="promoted"}', values: 4x90}
+      - {series: 'martlet_standby_compared_timestamp_seconds{job="promoted"}', values: 0x90}
+      - {series: 'martlet_standby_former_source_written{job="promoted"}', values: 1x90}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="MartletStandbyLagging", job="late"}', value: 1}
+          - {labels: '{alertname="MartletStandbyNotCompared", job="late"}', value: 1}
+          - {labels: '{alertname="MartletStandbyStopped", job="restored"}', value: 1}
+          - {labels: '{alertname="MartletStandbySplitBrain", job="promoted"}', value: 1}
   - name: one certificate expires in ten days, another in twenty
     interval: 1m
     input_series:

@@ -117,6 +117,32 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: backups are not being uploaded to the bucket"
           advice: The log has the reason.
+      - alert: MartletStandbyLagging
+        expr: martlet_standby_lag_seconds > 10 and martlet_standby_phase == 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the standby lacks the changes of the last {{ $value | humanizeDuration }}"
+          advice: Run "martlet status" before the source compacts those changes.
+      - alert: MartletStandbyStopped
+        expr: martlet_standby_phase == 3
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: the source does not continue the history of its standby"
+          advice: See Standby.md, "When it stops following".
+      - alert: MartletStandbyNotCompared
+        expr: time() - martlet_standby_compared_timestamp_seconds > 3600 and martlet_standby_phase > 0 < 3
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the standby has not been found equal to its source for an hour"
+          advice: Run "martlet status". Raise this threshold if comparisons are further apart.
+      - alert: MartletStandbySplitBrain
+        expr: martlet_standby_former_source_written > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: a client has written to the former source after the promotion"
+          advice: Move the remaining clients, and stop the former source.
       # 10 s leave time for a leader change. Releases up to b88ff637 do not export their objective.
       - alert: MartletArchiveLagging
         expr: >-
