@@ -7,12 +7,15 @@ import Offline
 import Storage
 import Testing
 
+/// The seeds in MARTLET_SEEDS, if it is set.
+func modelSeeds(default seeds: ClosedRange<UInt64>) -> ClosedRange<UInt64> {
+    guard let text = getenv("MARTLET_SEEDS") else { return seeds }
+    let numbers = String(cString: text).split(separator: ".").compactMap { UInt64($0) }
+    return numbers[0]...numbers[numbers.count - 1]
+}
+
 @Suite struct OperatorModelTests {
-    private static let seeds: ClosedRange<UInt64> = {
-        let text = getenv("MARTLET_SEEDS").map { String(cString: $0) } ?? "1..20"
-        let numbers = text.split(separator: ".").compactMap { UInt64($0) }
-        return numbers[0]...numbers[numbers.count - 1]
-    }()
+    private static let seeds = modelSeeds(default: 1...20)
 
     /// Returns how many commands have returned a state.
     @discardableResult

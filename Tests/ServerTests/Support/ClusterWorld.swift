@@ -24,6 +24,7 @@ final class ClusterWorld {
     var cuts: Set<Link> = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
+    private let clusterID: UInt64
     private(set) var ids: [UInt64] = []
     private(set) var snapshotFetches: [(member: Int, from: UInt64)] = []
     /// Nothing is forwarded: connections for requests don't stand.
@@ -47,10 +48,10 @@ final class ClusterWorld {
     ///   - stored: the disks of the members, if they have data already.
     ///   - ids: their IDs, if a member has been replaced.
     init(
-        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil,
+        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil, clusterID: UInt64 = 0xc1,
         _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
-        self.adjust = adjust
+        (self.adjust, self.clusterID) = (adjust, clusterID)
         rigs = Array(repeating: nil, count: count)
         disks = stored
         for _ in stored.count..<count { try addDisk() }
@@ -69,7 +70,7 @@ final class ClusterWorld {
         starts += 1
         let rig = try ReplicaRig(
             disk: disks[place], now: now, seed: UInt64(place + 1 + 100 * starts),
-            identity: Identity(clusterID: 0xc1, memberID: ids[place]),
+            identity: Identity(clusterID: clusterID, memberID: ids[place]),
             initialMembers: (0..<initialMembers).map { Self.row($0) }
         ) { settings in
             settings.member = Self.row(place)

@@ -26,18 +26,19 @@ final class RouterRig {
     /// Another loop's, or that of a member that the test has started.
     init(
         beside rig: ReplicaRig, limits: RouterLimits = RouterLimits(),
-        memory: ClientMemory = ClientMemory()
+        memory: ClientMemory = ClientMemory(), fragmentBytesMax: Int = 1 << 20
     ) {
         self.rig = rig
+        let identity = rig.replica.settings.identity
         let store = LoopStore(pages: rig.pages) { Issue.record("\($0)") }
         let context = LoopContext(
-            identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
+            identity: identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages, memory: MemoryAccount(memory))
         router = RequestRouter(
             context: context,
             watches: WatchHub(
-                identity: ReplicaRig.identity, status: rig.status, store: store, environment: loop,
-                loop: 0, fragmentBytesMax: 1 << 20, progressMilliseconds: 1000))
+                identity: identity, status: rig.status, store: store, environment: loop,
+                loop: 0, fragmentBytesMax: fragmentBytesMax, progressMilliseconds: 1000))
         loop.refused = { [unowned router] ticket in
             router.take(.failure(ticket, EtcdError.tooManyRequests.status))
         }
