@@ -59,7 +59,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak restarts \
-        statefulset upgrade patroni browser v2 \
+        statefulset upgrade patroni browser v2 standby-sim bench-standby \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
@@ -95,6 +95,7 @@ help:
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
 	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
+	@echo '  make standby-sim     simulate a source and its standby through faults and promotions (SEEDS=1..200)'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
@@ -119,6 +120,7 @@ help:
 	@echo '  make bench-kubernetes compare bytes, CPU and memory with etcd on Kubernetes-sized objects (needs root);'
 	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
 	@echo '  make bench-archive   measure the cost of continuous backup, and the speed of restore and undo'
+	@echo '  make bench-standby   follow and replace an etcd under a real API server (KUBE_BIN=DIR; needs root)'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
@@ -184,6 +186,7 @@ unit-run:
 	$(UNIT)
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
 	MARTLET_PLANT=1 $(UNIT) --filter OperatorModelTests/plantedBugs
+	MARTLET_PLANT=1 $(UNIT) --filter StandbySimulationTests/plantedBugs
 
 # Every test runs once. Those that assert a wall-clock limit run last and serially, because a process that shares two
 # cores with seven other tests can miss any limit. The seed is printed first, so that a run that is killed shows it too.
@@ -259,6 +262,10 @@ upgrade: build
 archive-model: SEEDS = 1..1000
 archive-model: unit-build
 	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter OperatorModelTests
+
+standby-sim: SEEDS = 1..200
+standby-sim: unit-build
+	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter StandbySimulationTests
 
 recovery: build
 	Tests/Conformance/tools.sh
@@ -342,6 +349,11 @@ bench-kubernetes:
 bench-archive: build
 	Benchmarks/setup.sh
 	Benchmarks/archive.py $(MARTLET) $(BENCH)
+
+bench-standby: build
+	Tests/Conformance/tools.sh --etcd
+	$(PYTHON) Benchmarks/standby.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
+	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(BENCH)
 
 failover: setup
 	Benchmarks/failover.sh $(FAILOVER)
