@@ -202,7 +202,12 @@ struct EndpointFlags {
     /// Logs in and returns the token; empty without a user, or if the password may not be sent to a plain HTTP `url`.
     func logIn(_ client: GRPCClient, at url: EndpointURL) throws(ClientError) -> String {
         guard let login, url.scheme != .http || allowsPlainLogin else { return "" }
-        return (try client.call(.authenticate, login.encoded()) as LoginToken).token
+        do throws(ClientError) {
+            return (try client.call(.authenticate, login.encoded()) as LoginToken).token
+        } catch .refused(EtcdError.authNotEnabled.status) {
+            // As in etcdctl, the call proceeds without a token.
+            return ""
+        }
     }
 
     /// Connects to the first member that can be reached, and logs in unless there is a token already.

@@ -45,6 +45,7 @@ package struct Finding {
         case standbyStopped = "standby-stopped"
         case standbyFlags = "standby-flags"
         case formerSourceWritten = "former-source-written"
+        case standbyPromoted = "standby-promoted"
         case demoted
         case loggedError = "logged-error"
     }

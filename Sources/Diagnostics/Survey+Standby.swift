@@ -74,7 +74,20 @@ extension Survey {
         ])
     }
 
-    var standbyFindings: [Finding] { [standbyPhase, standbyFlags].compactMap { $0 } }
+    var standbyFindings: [Finding] {
+        [standbyPromoted ?? standbyPhase, standbyFlags].compactMap { $0 }
+    }
+
+    private var standbyPromoted: Finding? {
+        guard leader?.report?.standby?.isReplaced == true else { return nil }
+        return Finding(
+            .standbyPromoted, .critical,
+            "This cluster accepts writes, and so does its promoted standby (split brain).",
+            evidence: ["The cluster in --martlet-standby-of was promoted."],
+            fix:
+                "Run \"martlet demote\" on the site that clients should not use, and then \"martlet resync\"."
+        )
+    }
 
     private var standbyPhase: Finding? {
         guard let (member, report) = standby else { return nil }
@@ -89,12 +102,13 @@ extension Survey {
                     ? "Wait for the copy."
                     : "Correct that error; the copy is retried automatically.")
         case .following
-        where report.lagMilliseconds > Self.standbyLagMillisecondsMax || !failure.isEmpty:
+        where report.lagMilliseconds > Self.standbyLagMillisecondsMax || !failure.isEmpty
+            || !report.isConfigured:
             return Finding(
                 .standbyLag, .degradation, "The standby may lack recent changes of its source.",
                 evidence: failure,
                 fix:
-                    "Check the source and the network before the source compacts those changes. If the source is "
+                    "Correct the cause before the source compacts those changes. If the source is "
                     + "permanently lost, run \"martlet promote --force\".")
         case .stopped:
             return Finding(
@@ -111,7 +125,8 @@ extension Survey {
                 evidence: failure,
                 fix:
                     "Promote its standby, and name that in --martlet-standby-of here. If no standby was promoted, "
-                    + "\"martlet demote --cancel\" accepts writes again.")
+                    + "\"martlet demote --cancel\" accepts writes again. If the sites differ, run "
+                    + "\"martlet resync\" here.")
         case .promoted where record.strayRevision > 0:
             return Finding(
                 .formerSourceWritten, .critical,
@@ -140,8 +155,8 @@ extension Survey {
                 "This cluster is not a standby: it follows no source, and accepts writes.",
                 evidence: configured.map { "\($0.name) has --martlet-standby-of." },
                 fix:
-                    "Remove the flag, or start all members with it on empty data directories. It also takes effect "
-                    + "after \"martlet demote\".")
+                    "Before a switch between sites, this is expected until \"martlet demote\". Otherwise remove the "
+                    + "flag: only a new cluster starts as a standby.")
         }
         let lacking = reporting.filter { $0.report.standby?.isConfigured != true }
         guard phase.isReadOnly, phase != .demoted, !lacking.isEmpty else { return nil }

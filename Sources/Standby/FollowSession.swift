@@ -31,8 +31,6 @@ final class FollowSession {
     private var stalledSince: Tick?
     private var comparisons: Schedule
     private(set) var lastComparison = (end: Tick(milliseconds: 0), milliseconds: UInt64(0))
-    /// No client has written to the source after this revision, as far as its events have arrived.
-    private(set) var lastWrite: Int64
 
     var now: Tick { store.host.now }
 
@@ -50,7 +48,6 @@ final class FollowSession {
         )
         comparisons = Schedule(
             milliseconds: UInt64(settings.compareInterval.milliseconds), pauseFactor: 100)
-        lastWrite = store.revision
         // The watch comes first, so that the source cannot be replaced unnoticed between the proof and the watch.
         events = try EventStream(
             after: store.revision, of: clusterID, from: source, budget: store.budget)
@@ -74,6 +71,7 @@ final class FollowSession {
         let start = now
         _ = try compare()
         try users.synchronize(confirms: true)
+        try leases.synchronize(readsAll: true)
         comparisons.ran(from: start, to: now)
     }
 
@@ -88,12 +86,12 @@ final class FollowSession {
         return true
     }
 
-    /// Applies events until the standby has the revision that the source has now, and returns that revision.
-    @discardableResult
-    func catchUp() throws(StandbyFailure) -> Int64 {
-        let revision = try probe()
-        while store.revision < revision { try receive() }
-        return revision
+    /// Applies events until the standby has the revision that the source has now, and returns its header.
+    func catchUp() throws(StandbyFailure) -> ResponseHeader {
+        var header = try probe()
+        while store.revision < header.revision { try receive() }
+        header.revision = store.revision
+        return header
     }
 
     func receive() throws(StandbyFailure) {
@@ -115,7 +113,6 @@ final class FollowSession {
         }
         guard let last = changes.last?.record.revision.main else { return }
         try leases.addLeases(of: changes)
-        lastWrite = try store.lastWrite(in: changes) ?? lastWrite
         try store.apply(.events(changes, timedFrom: firstTimedRevision(through: last)))
         try settleProbes()
     }
@@ -134,7 +131,7 @@ final class FollowSession {
     }
 
     @discardableResult
-    private func probe() throws(StandbyFailure) -> Int64 {
+    private func probe() throws(StandbyFailure) -> ResponseHeader {
         let (sent, barrier) = (now, store.record.barrier)
         let header = try source.header()
         try check(header)
@@ -145,7 +142,7 @@ final class FollowSession {
             if StandbyBug.barrierPassedEarly.isPlanted { try store.apply(.passBarrier(barrier)) }
         #endif
         try settleProbes()
-        return header.revision
+        return header
     }
 
     private func check(_ header: ResponseHeader) throws(StandbyFailure) {

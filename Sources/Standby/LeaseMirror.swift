@@ -11,6 +11,8 @@ struct LeaseMirror {
     private let source: SourceClient
     /// The stored TTLs by lease ID.
     private var known: [Int64: Int64] = [:]
+    /// Leases that have lost no key since their TTL was read, so that their IDs were not granted again.
+    private var attached: Set<Int64> = []
     private(set) var schedule = Schedule(milliseconds: 5000, pauseFactor: 50)
 
     init(_ store: StandbyStore, _ source: SourceClient) {
@@ -19,8 +21,20 @@ struct LeaseMirror {
 
     /// Stores the leases that changes refer to, so that no key arrives before its lease.
     mutating func addLeases(of changes: [SourceChange]) throws(StandbyFailure) {
-        let ids = Set(changes.lazy.map(\.record.lease)).filter { $0 != 0 && known[$0] == nil }
+        if !attached.isEmpty, changes.contains(where: { !$0.record.isLive }) {
+            try store.read { (keys, _) throws(StorageError) in
+                for change in changes where !change.record.isLive {
+                    let record = try change.key.withUnsafeBytes { (key) throws(StorageError) in
+                        try keys.record(of: key)
+                    }
+                    attached.remove(record?.lease ?? 0)
+                }
+            }
+        }
+        let ids = Set(changes.lazy.map(\.record.lease)).filter { $0 != 0 && !attached.contains($0) }
         try apply(try source.leases(ids.sorted()))
+        // Among deletions, a lease may have ended again.
+        if changes.allSatisfy(\.record.isLive) { attached.formUnion(ids) }
     }
 
     /// Adds and removes leases to match the source's list; returns the leases whose TTLs it has read.
@@ -32,6 +46,7 @@ struct LeaseMirror {
         let ids = (try source.call(.leaseLeases, milliseconds: 15_000) as SourceLeaseList).ids
         schedule.ran(from: start, to: store.host.now)
         let (stored, listed) = (try store.leases(), Set(ids))
+        attached.formIntersection(listed)
         known = Dictionary(
             uniqueKeysWithValues: stored.filter { listed.contains($0.id) }.map {
                 ($0.id, $0.timeToLive)

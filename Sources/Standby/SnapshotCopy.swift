@@ -21,7 +21,8 @@ extension StandbyStore {
         guard max(1, snapshot.compacted) >= revision + (record.phase == .copying ? 0 : 1) else {
             throw .failed(
                 "the source is not compacted beyond the standby's revision \(revision), so its data cannot replace "
-                    + "the standby's in place: start a new standby with empty data directories")
+                    + "the standby's in place: compact it, or start a new standby with empty data directories"
+            )
         }
         try apply(.beginCopy(compacted: snapshot.compacted))
         try erase()

@@ -100,14 +100,14 @@ final class SourceClient {
         }
     }
 
-    /// The source's own phase; `none` for etcd and for older releases.
-    func phase() throws(StandbyFailure) -> StandbyRecord.Phase {
+    /// The source's own record; empty for etcd and for older releases.
+    func record() throws(StandbyFailure) -> StandbyRecord {
         do throws(StandbyFailure) {
-            return (try call(.standby) as StandbyResponse).record.phase
+            return (try call(.standby) as StandbyResponse).record
         } catch .refused(let status)
             where status.code == .unimplemented || status.isAny(of: .leaseNotFound)
         {
-            return .none
+            return .empty
         }
     }
 

@@ -18,7 +18,8 @@ package final class SourceFollower {
     private let spoolPath: String
     private let store: StandbyStore
     private var session: FollowSession?
-    private var formerSource = FormerSourceWatch()
+    /// After a promotion, the source's changes up to this revision were no writes.
+    private var checkedRevision: Int64 = 0
     private var endpointIndex = 0
     private var failureCount = 0
     /// How many endpoints have failed the current task.
@@ -59,7 +60,7 @@ package final class SourceFollower {
         if let session {
             if let task = store.task {
                 try store.apply(
-                    [.prepare, .promote].contains(task.request.action)
+                    [.prepare, .check].contains(task.request.action)
                         ? session.run(task) : task.succeeded)
             } else {
                 try session.step()
@@ -75,16 +76,14 @@ package final class SourceFollower {
         switch store.record.phase {
         case .copying, .following, .demoted: try connect()
         case .stopped where store.task != nil: try connect()
-        case .promoted where store.record.strayRevision == 0: try checkFormerSource()
+        case .none, .promoted: try checkOtherSite()
         default: break
         }
     }
 
     private func connect() throws(StandbyFailure) {
         let source = try SourceClient(endpoint, settings, host: store.host)
-        if store.record.phase == .demoted, try source.phase().isReadOnly {
-            throw .failed("that cluster has not been promoted yet")
-        }
+        if store.record.phase == .demoted { try requireSuccessor(source) }
         let header = try source.header()
         guard header.clusterID != clusterID else {
             throw .failed(
@@ -113,28 +112,56 @@ package final class SourceFollower {
         }
     }
 
+    /// Two read-only clusters must not follow each other, so a demoted one follows another only if that is ahead.
+    private func requireSuccessor(_ source: SourceClient) throws(StandbyFailure) {
+        let phase = try source.record().phase
+        guard phase.isReadOnly else { return }
+        guard phase == .demoted else { throw .failed("that cluster has not been promoted yet") }
+        guard try source.header().revision > store.revision else {
+            throw .failed(
+                "that cluster is demoted too, without later revisions: cancel the demotion of the one that served last"
+            )
+        }
+    }
+
     private func follow(_ source: SourceClient) throws(StandbyFailure) {
+        (checkedRevision, store.progress.isReplaced) = (0, false)
         session = try FollowSession(
             store, source, at: try source.header(), settings, spoolPath: spoolPath)
     }
 
-    private func checkFormerSource() throws(StandbyFailure) {
+    /// Looks for a second primary: a former source that is written, or a promoted standby of this cluster.
+    private func checkOtherSite() throws(StandbyFailure) {
         nextAttempt = now.advanced(milliseconds: Self.retryMillisecondsMax)
         let source = try SourceClient(endpoint, settings, host: store.host)
-        guard try !source.phase().isReadOnly else { return }
+        let theirs = try source.record()
+        store.progress.isReplaced = theirs.phase == .promoted && theirs.sourceClusterID == clusterID
+        guard !theirs.phase.isReadOnly, store.record.phase == .promoted,
+            store.record.strayRevision == 0
+        else { return }
         let header = try source.header()
         // The source's address may have been moved to this cluster.
-        if header.clusterID != clusterID { try formerSource.check(source, at: header, in: store) }
+        guard header.clusterID != clusterID else { return }
+        let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
+        if let revision = try source.write(after: start, through: header, budget: store.budget) {
+            try store.apply(.strayWrite(revision: revision))
+        }
+        checkedRevision = header.revision
     }
 
     private func handle(_ failure: StandbyFailure) {
-        guard failure != .interrupted, settings.isOn else { return }
+        guard failure != .interrupted, settings.isOn else {
+            nextAttempt = now
+            return
+        }
         let reason = "\(endpoint): \(failure)"
         (endpointIndex, failureCount) = (endpointIndex + 1, failureCount + 1)
         let rounds = UInt64(min(failureCount / settings.endpoints.count, 8))
-        let pause = min(Self.idleMilliseconds << rounds, Self.retryMillisecondsMax)
+        let pause = min(
+            Self.idleMilliseconds << rounds,
+            store.record.phase == .demoted ? 1000 : Self.retryMillisecondsMax)
         nextAttempt = max(nextAttempt, now.advanced(milliseconds: pause))
-        if store.record.phase != .promoted { store.progress.failure = reason }
+        if store.record.phase.isReadOnly { store.progress.failure = reason }
         let task = store.task?.number ?? 0
         taskFailures = (task, task == taskFailures.task ? taskFailures.count + 1 : 1)
         do throws(StandbyFailure) {
@@ -146,11 +173,18 @@ package final class SourceFollower {
             } else if taskFailures.count <= settings.endpoints.count {
                 return
             }
-            try refuseTask(reason)
+            try refuseTask(reason + advice(after: failure))
         } catch {
             // The next attempt finds the same difference, because it starts with a comparison.
             return
         }
+    }
+
+    private func advice(after failure: StandbyFailure) -> String {
+        guard case .diverged = failure, store.task?.request.action == .resume else { return "" }
+        return store.progress.sourceRevision > store.revision
+            ? ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
+            : ". If the source is right, start a new standby with empty data directories"
     }
 
     private func refuseTask(_ reason: String) throws(StandbyFailure) {

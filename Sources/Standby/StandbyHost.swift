@@ -62,6 +62,8 @@ package struct StandbyProgress: Sendable {
     package internal(set) var sourceRevision: Int64 = 0
     /// Why the last attempt failed; empty once the standby has caught up again.
     package internal(set) var failure = ""
+    /// Whether the other site was promoted as a standby of this cluster.
+    package internal(set) var isReplaced = false
 
     package init() {}
 }

@@ -88,7 +88,7 @@ final class StandbyStore {
 
     private func changesPhase(_ change: StandbyCommand.Change) -> Bool {
         switch change {
-        case .beginCopy, .endCopy, .stop, .promote: true
+        case .beginCopy, .endCopy, .stop: true
         case .compared: record.phase != .following
         default: false
         }
@@ -107,22 +107,6 @@ final class StandbyStore {
                 .leases(
                     Array(leases.dropFirst(start).prefix(count)),
                     removed: Array(removed.dropFirst(start).prefix(count))))
-        }
-    }
-
-    /// The last revision of `changes` that a client wrote; the deletion of a leased key may be a mere expiry.
-    func lastWrite(in changes: [SourceChange]) throws(StandbyFailure) -> Int64? {
-        if let last = changes.last?.record, last.isLive { return last.revision.main }
-        return try read { (keys, _) throws(StorageError) -> Int64? in
-            for change in changes.reversed() {
-                let known = try change.key.withUnsafeBytes { (key) throws(StorageError) in
-                    try keys.record(of: key)
-                }
-                if change.record.isLive || known?.isLive == true && known?.lease == 0 {
-                    return change.record.revision.main
-                }
-            }
-            return nil
         }
     }
 }

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shutil
 import signal
+import subprocess
 import threading
 import time
 from contextlib import ExitStack, contextmanager
@@ -20,7 +21,7 @@ from auth import READWRITE, ROOT_PASSWORD, Auth, Guarded
 from client import Client, op_put, prefix_end
 from cluster import Cluster, wait_until
 from migration import etcdutl, events, everything, fill, leases, martlet, refused, restore_flags, serving, tool
-from server import Server, free_port, make_certificates
+from server import Server, binary, free_port, make_certificates
 from status import finding, status
 
 pytestmark = pytest.mark.martlet
@@ -136,7 +137,7 @@ def test_writes_are_refused_and_nothing_expires_without_the_source(stack, follow
         assert f"standby of {source.url}" in error_of(write)
     finding("standby-lag", at(standby), saying="cannot connect")
     refused("promote", at(standby), saying="cannot connect")
-    time.sleep(2)
+    assert "may be missing" in martlet("history", "/", f"--source={standby.url}", "--format=json").stdout
     assert local(ours) == {b"/lock": b""}
 
 
@@ -190,11 +191,11 @@ def test_an_emptied_source_stops_it_and_is_recovered_from_it(writes, stack, foll
         theirs.put(b"other%d" % number)
     ours = restart(stack, standby)
     assert finding("standby-stopped", at(standby))[1]["exit"] == 2
-    refused("resync", at(standby), saying="--replace")
+    refused("resync", at(standby), saying="--replace" if writes else "new standby")
     refused("resync", "--replace", "--yes", at(standby), saying="empty data directories")
     refused("promote", at(standby), saying="stopped following")
     assert local(ours) == kept
-    martlet("undo", "/", "--to=11", f"--from={standby.url}", "--yes", at(source))
+    martlet("undo", "/", "--to=11", f"--from={standby.url}", "--yes", "--user=root:gone", at(source))
     assert contents(theirs) == kept
 
 
@@ -261,9 +262,59 @@ def test_a_planned_switch_waits_for_the_clients(stack, follow):
     assert ours.put(b"/k").header.revision == revision + 1
     assert len(events(ours, revision, revision + 1)) == 2
     assert ours.keepalive().ping(lease).TTL == 600
+    ours.put(b"/lock")
     theirs.revoke(lease)
     theirs.put(b"/stray")
     finding("former-source-written", at(standby), saying=f"wrote revision {revision + 2}")
+
+
+def test_deletions_of_leased_keys_and_compacted_puts_count_as_writes(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    lease, keys = theirs.grant(600).ID, [b"/%d" % n for n in range(1000)]
+    for start in range(0, 1000, 100):
+        theirs.txn(success=[op_put(key, lease=lease) for key in keys[start:start + 100]])
+    standby, _ = follow(source)
+    with repeating(lambda: theirs.delete(keys.pop())):
+        refused("promote", "--quiet-period=30s", "--renewal-interval=1s", at(standby), saying="just written")
+    martlet("promote", "--renewal-interval=1s", at(standby))
+    standby.stop()
+    theirs.put(b"/stray")
+    theirs.compact(theirs.put(b"/stray").header.revision)
+    standby.start()
+    finding("former-source-written", at(standby))
+
+
+def test_an_interrupted_command_promotes_nothing(stack, follow):
+    source, _ = stack.enter_context(serving())
+    standby, _ = follow(source)
+    with pytest.raises(subprocess.TimeoutExpired):
+        subprocess.run([binary(), "promote", "--quiet-period=6s", at(standby)], timeout=2)
+    time.sleep(6)
+    assert state(standby)["phase"] == "following"
+
+
+def test_a_lease_id_that_is_granted_again_gets_its_new_ttl(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    _, ours = follow(source)
+    for seconds in (100, 3600):
+        reach(ours, theirs.put(b"/k", lease=theirs.grant(seconds, 77).ID).header.revision)
+        assert ours.time_to_live(77).grantedTTL == seconds
+        theirs.revoke(77)
+
+
+def test_the_old_site_follows_one_that_was_written_and_demoted_meanwhile(stack, follow):
+    old, _ = stack.enter_context(serving())
+    new, client = follow(old)
+    martlet("demote", "--yes", at(old))
+    martlet("promote", at(new))
+    client.put(b"/k", b"v")
+    martlet("demote", "--yes", at(new))
+    old.stop()
+    old.flags.append(f"--martlet-standby-of={new.url}")
+    client = restart(stack, old)
+    wait_following(old)
+    martlet("promote", at(old))
+    assert contents(client) == {b"/k": b"v"}
 
 
 def test_a_forced_promotion_raises_the_revision_on_a_new_timeline(stack, follow, tmp_path):
@@ -298,10 +349,13 @@ def test_two_martlet_sites_switch_there_and_back(stack):
         for request in (clients[old].put, clients[old].get):
             assert "demoted" in error_of(lambda request=request: request(b"/k"))
         martlet("promote", at(new))
+        refused("demote", "--cancel", "--yes", at(old), saying="is a standby")
         assert clients[new].put(b"/k").header.revision == revision + 1
         assert clients[new].keepalive().ping(lease).TTL == 600
         reach(clients[old], revision + 1)
         assert everything(clients[old]) == everything(clients[new])
+    martlet("promote", "--force", "--yes", at(two))
+    finding("standby-promoted", at(one))
 
 
 @pytest.mark.cluster

@@ -49,6 +49,8 @@ import Testing
         "Sources/Server/Peers/SnapshotSender.swift",
         "Sources/Server/Process/Process.swift",
         "Sources/Storage/Disk/Monitor.swift",
+        "Sources/Member/Standby/StandbyBug.swift",
+        "Sources/Server/Standby/StandbyThread.swift",
         "Sources/Storage/History/ArchiveBug.swift",
         "Sources/Storage/Pages/MetaFile.swift",
         "Sources/Storage/Pages/PageStore.swift",

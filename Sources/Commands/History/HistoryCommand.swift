@@ -85,6 +85,13 @@ struct HistoryCommand {
     }
 
     private mutating func listCluster() throws(CommandError) {
+        if try session.changes()?.sourceClusterID ?? 0 != 0 {
+            do throws(CommandError) {
+                _ = try session.header()
+            } catch {
+                listing.note("the source's latest changes may be missing: \(error)")
+            }
+        }
         guard let live = try session.changes({ $0.second = second }) else {
             throw .refused(
                 "this server is etcd, or Martlet 0.5.0 or earlier: name a backup or a standby with --source"

@@ -82,6 +82,11 @@ struct UndoCommand {
         let planner = try UndoPlanner(options, leases: LeaseCheck(session.client), report: report)
         // Fail early if the cluster is unreachable, before a long replay of the archive.
         _ = try session.header()
+        guard try report.isDryRun ? true : session.changes()?.sourceClusterID ?? 0 == 0 else {
+            throw .refused(
+                "this cluster is a standby: name its source in --endpoints, and its own URL in --from"
+            )
+        }
         let past = try session.state(at: point)
         let now = try session.header()
         report.scope = (session.prefix, now.revision, past.revision)

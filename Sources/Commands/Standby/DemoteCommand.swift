@@ -31,6 +31,12 @@ enum DemoteCommand {
         let record = try client.send().record
         guard record.phase == .demoted || !record.phase.isReadOnly else { throw record.wrongPhase }
         guard try !flags.boolean("cancel") else {
+            // This makes the cluster follow a standby that has just been promoted, if its members name that.
+            let checked = try client.run(.with { $0.action = .resume })
+            guard checked.record.phase != .following else { throw checked.record.wrongPhase }
+            if checked.isAccepted {
+                Console.warn("The other site: \(RowText.line(checked.record.task.refusal)).")
+            }
             try client.confirm(
                 "If a standby was promoted, two clusters will accept writes. Cancel the demotion?")
             let result = try client.send(.with { $0.action = .cancelDemotion }).record

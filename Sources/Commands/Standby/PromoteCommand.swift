@@ -65,7 +65,7 @@ enum PromoteCommand {
     private static func promote(_ client: StandbyClient, _ flags: CommandFlags) throws(CommandError)
     {
         var request = StandbyRequest.empty
-        request.action = try flags.boolean("dry-run") ? .prepare : .promote
+        request.action = try flags.boolean("dry-run") ? .prepare : .check
         request.quietMilliseconds = try flags.duration("quiet-period").milliseconds
         request.renewalSeconds = (try flags.duration("renewal-interval").milliseconds + 999) / 1000
         guard request.quietMilliseconds <= 600_000 else {
@@ -76,7 +76,7 @@ enum PromoteCommand {
         let (seconds, reason) = (
             state.record.task.retrySeconds, RowText.line(state.record.task.refusal)
         )
-        let advice = "If clients renew more often, or never, say so with --renewal-interval"
+        let advice = "If clients renew more often, set --renewal-interval; 1s if they never renew"
         if state.record.phase == .following, request.action == .prepare,
             reason.isEmpty || seconds > 0
         {
@@ -98,19 +98,27 @@ enum PromoteCommand {
             }
             Console.warn("Waiting \(seconds) s: \(reason).")
             sleep(UInt32(clamping: seconds))
-            (request.quietRevision, request.quietMilliseconds) = (state.header.revision, 0)
+            (request.quietRevision, request.quietMilliseconds) = (state.record.task.revision, 0)
             state = try client.run(request)
         }
-        guard state.record.phase != .following else {
-            throw .refused("not promoted: \(RowText.line(state.record.task.refusal))")
-        }
-        guard state.record.phase == .promoted else { throw state.record.wrongPhase }
+        guard state.record.phase == .following else { throw state.record.wrongPhase }
         guard state.record.task.refusal.isEmpty else {
-            throw .refused(RowText.line(state.record.task.refusal))
+            let remedy =
+                state.record.task.retrySeconds > 0
+                ? "It was renewed or granted during the wait; \"etcdctl lease timetolive --keys\" shows its keys"
+                : "If the source is permanently lost, use --force"
+            throw .refused("not promoted: \(RowText.line(state.record.task.refusal)). \(remedy)")
+        }
+        state = try client.send(.with { $0.action = .promote })
+        guard state.record.phase == .promoted else {
+            throw .refused(
+                "not promoted: the source or the standby's leader changed after the check. Run it again"
+            )
         }
         Console.printLine(
             "Promoted at revision \(state.record.promotedRevision), with all of the source's keys, leases and users.\n"
-                + "Point the clients at this cluster, and keep them away from the source.")
+                + "Point the clients at this cluster. Unless it was demoted, the source still accepts writes."
+        )
     }
 
     private static func force(

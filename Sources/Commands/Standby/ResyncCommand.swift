@@ -36,15 +36,11 @@ enum ResyncCommand {
         let record = state.record
         guard state.isAccepted else { throw record.wrongPhase }
         guard record.task.refusal.isEmpty else {
-            let advice =
-                replaces
-                ? ""
-                : ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
-            throw .refused(RowText.line(record.task.refusal) + advice)
+            throw .refused(RowText.line(record.task.refusal))
         }
         guard record.phase == .following else { throw record.wrongPhase }
         Console.printLine(
-            "Following \(RowText.line(record.source)), and equal at revision \(record.comparedRevision)."
+            "Following \(RowText.line(record.source)); last compared at revision \(record.comparedRevision)."
         )
     }
 }

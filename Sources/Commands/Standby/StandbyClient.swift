@@ -37,7 +37,7 @@ struct StandbyClient {
         }
     }
 
-    /// Has the leader execute a task, and returns the state in which the task is finished or the cluster promoted.
+    /// Has the leader execute a task, and returns the state in which the task is finished.
     func run(_ request: StandbyRequest) throws(CommandError) -> StandbyResponse {
         var response = try send(request)
         guard response.isAccepted else { return response }
@@ -79,6 +79,7 @@ extension StandbyRecord {
                     + "to serve the standby's data, run \"martlet promote --force\""
             case .demoted:
                 "this cluster is demoted, and follows no source: see \"martlet demote --help\""
+            case .promoted: "this cluster is already promoted"
             default: "this cluster is not a standby: check --endpoints"
             }
         return .refused(RowText.line(reason))

@@ -13,7 +13,8 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let read = Action(rawValue: 0)
         /// Does the slow parts of a promotion while the source still has clients.
         package static let prepare = Action(rawValue: 1)
-        package static let promote = Action(rawValue: 2)
+        /// Checks that the source is unused, and that the standby has all of its data.
+        package static let check = Action(rawValue: 2)
         /// Follows the source again if it continues the standby's history.
         package static let resume = Action(rawValue: 3)
         /// Like `resume`, but otherwise replaces the standby's data.
@@ -25,6 +26,8 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let barrier = Action(rawValue: 8)
         /// Sent in place of a deposed leader's `StandbyCommand`, which the new leader must refuse.
         package static let obsolete = Action(rawValue: 9)
+        /// Promotes right after a successful `check`; a separate request, so that an interrupted command does not.
+        package static let promote = Action(rawValue: 10)
     }
 
     package var action = Action.read
@@ -52,7 +55,7 @@ package struct StandbyRequest: FieldMessage, Hashable {
 /// An operator's request that needs the source, and that the leader's `SourceFollower` therefore executes.
 package struct StandbyTask: FieldMessage, Hashable {
     package var number: UInt64 = 0
-    /// The Raft term of the request; no later leader executes it, so that a promotion never happens unattended.
+    /// The Raft term of the request; no later leader executes it.
     package var term: UInt64 = 0
     package var request = StandbyRequest.empty
     package var isFinished = false
@@ -60,6 +63,9 @@ package struct StandbyTask: FieldMessage, Hashable {
     package var refusal = ""
     /// After how long a refused promotion can succeed, unless a lease is renewed; 0 for any other refusal.
     package var retrySeconds: Int64 = 0
+    /// The store's revision, and the leader's monotonic clock, when the task finished.
+    package var revision: Int64 = 0
+    package var milliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -71,6 +77,8 @@ package struct StandbyTask: FieldMessage, Hashable {
         try fields.field(4, &isFinished)
         try fields.field(5, &refusal)
         try fields.field(6, &retrySeconds)
+        try fields.field(7, &revision)
+        try fields.field(8, &milliseconds)
     }
 }
 
@@ -184,6 +192,8 @@ package struct StandbyReport: FieldMessage {
     package var sourceRevision: Int64 = 0
     /// Why the last attempt to follow the source failed.
     package var failure = ""
+    /// Whether this cluster accepts writes although its standby was promoted.
+    package var isReplaced = false
 
     package static var empty: Self { Self() }
 
@@ -194,5 +204,6 @@ package struct StandbyReport: FieldMessage {
         try fields.field(3, &lagMilliseconds)
         try fields.field(4, &sourceRevision)
         try fields.field(5, &failure)
+        try fields.field(6, &isReplaced)
     }
 }

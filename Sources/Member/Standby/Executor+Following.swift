@@ -23,7 +23,7 @@ extension Executor {
             try replay(changes)
             return []
         case .rows(let changes): try admit(changes)
-        case .promote(let task), .finishTask(let task, _, _):
+        case .finishTask(let task, _, _):
             guard task == standby.task.number else { throw .refused(.canceled) }
         default: break
         }
@@ -74,9 +74,7 @@ extension Executor {
             (standby.task.isFinished, standby.task.refusal, standby.task.retrySeconds) = (
                 true, refusal, seconds
             )
-        case .promote:
-            try promote()
-            standby.task.isFinished = true
+            (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
         case .strayWrite(let revision): standby.strayRevision = revision
         }
         return []

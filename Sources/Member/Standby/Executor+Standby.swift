@@ -11,6 +11,7 @@ internal import Storage
 
 extension Executor {
     private static let bumpMax: Int64 = 1 << 40
+    private static let checkAgeMillisecondsMax: UInt64 = 3000
 
     /// Whether leases are frozen, and clients may change no key, lease or user.
     var isReadOnly: Bool { standby.phase.isReadOnly }
@@ -71,13 +72,14 @@ extension Executor {
         switch (request.action, standby.phase) {
         case (.read, _): break
         case (.barrier, .following): standby.barrier += 1
-        case (.prepare, .following), (.promote, .following), (.resume, .following),
+        case (.prepare, .following), (.check, .following), (.resume, .following),
             (.resume, .stopped),
             (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted):
             let number = standby.task.number + 1
             standby.task = .with {
                 ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)
             }
+        case (.promote, .following) where isCheckedForPromotion: try promote()
         case (.force, .following), (.force, .stopped):
             guard (1...Self.bumpMax).contains(request.bump), keys.revision + request.bump < 1 << 42
             else {
@@ -91,6 +93,7 @@ extension Executor {
             try compactor.begin(at: keys.revision)
         case (.demote, .none), (.demote, .promoted):
             standby.enter(.demoted)
+            standby.task.term = 0
             (standby.promotedRevision, standby.strayRevision, standby.sourceClusterID) = (0, 0, 0)
             leases.unshareAll()
         case (.cancelDemotion, .demoted):
@@ -102,7 +105,14 @@ extension Executor {
         return true
     }
 
-    func promote() throws(StorageError) {
+    private var isCheckedForPromotion: Bool {
+        let task = standby.task
+        return task.request.action == .check && task.isFinished && task.refusal.isEmpty
+            && task.term == batch.term.rawValue && task.revision == keys.revision
+            && now.since(Tick(milliseconds: task.milliseconds)) <= Self.checkAgeMillisecondsMax
+    }
+
+    private func promote() throws(StorageError) {
         standby.enter(.promoted)
         standby.promotedRevision = keys.revision
         #if SIMULATION

@@ -41,7 +41,6 @@ package struct StandbyCommand: Sendable {
         case passBarrier(UInt64)
         case stop(reason: String, sourceRevision: Int64)
         case finishTask(UInt64, refusal: String, retrySeconds: Int64)
-        case promote(task: UInt64)
         case strayWrite(revision: Int64)
     }
 

@@ -38,8 +38,7 @@ enum AuditSubject {
             let request = try DeleteRangeRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)
         case .txn: try transaction(message, &json)
-        case .compact:
-            json.number("revision", try CompactionRequest(decoding: message).revision)
+        case .compact: json.number("revision", try CompactionRequest(decoding: message).revision)
         case .watch:
             guard case .create(let request) = try WatchRequest(decoding: message) else { break }
             range(request.key, request.rangeEnd, &json)
@@ -48,8 +47,7 @@ enum AuditSubject {
             let request = try LeaseGrantRequest(decoding: message)
             json.number("lease", request.id)
             json.number("ttl", request.ttl)
-        case .leaseRevoke:
-            json.number("lease", try LeaseRevokeRequest(decoding: message).id)
+        case .leaseRevoke: json.number("lease", try LeaseRevokeRequest(decoding: message).id)
         case .leaseTimeToLive:
             json.number("lease", try LeaseTimeToLiveRequest(decoding: message).id)
         case .leaseKeepAlive:

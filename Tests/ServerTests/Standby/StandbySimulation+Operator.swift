@@ -2,6 +2,7 @@
 // Belongs here: operators' actions, and what each must cause. Never here: the invariants (StandbySimulation.swift).
 
 import Calls
+import Raft
 import Storage
 import TestSupport
 
@@ -44,6 +45,7 @@ extension StandbySimulation {
     /// Repeats a request, as an operator would, until it has a result.
     @discardableResult
     private func command(_ action: StandbyRequest.Action) throws -> StandbyRecord {
+        if action == .promote { try command(.check) }
         let request = StandbyRequest.with {
             ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 1000, 1, 1000)
         }
@@ -53,7 +55,9 @@ extension StandbySimulation {
             guard let response = try call.messages.first.map(StandbyResponse.init(decoding:)) else {
                 continue
             }
-            guard response.isAccepted, action != .force else { return response.record }
+            guard response.isAccepted, ![.force, .promote].contains(action) else {
+                return response.record
+            }
             try run(until: "result of a task") {
                 try standby.record().task.isFinished
                     || standby.newest.status.term.rawValue > response.header.raftTerm

@@ -3,6 +3,7 @@
 
 import Calls
 import Raft
+import Services
 import Storage
 
 @testable import Etcd

@@ -1,0 +1,53 @@
+// SourceClient+Writes.swift: tells a client's writes to the source from the expiry of its leases.
+// Belongs here: what counts as a write. Never here: what a write prevents or reports.
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Storage
+
+extension SourceClient {
+    /// Returns a revision after `start` that a client wrote; nil if only leases ended up to `header`'s revision.
+    func write(after start: Int64, through header: ResponseHeader, budget: MemoryBudget)
+        throws(StandbyFailure) -> Int64?
+    {
+        guard start < header.revision else { return nil }
+        var events = try EventStream(after: start, of: header.clusterID, from: self, budget: budget)
+        do throws(StandbyFailure) {
+            for revision in start + 1...header.revision {
+                let changes = try events.next(within: 10_000, bytes: 1)
+                guard let first = changes.first else {
+                    throw .failed("the watch does not send revision \(revision)")
+                }
+                if changes.contains(where: \.record.isLive) { return revision }
+                if try !hasExpired(first.key, at: revision) { return revision }
+            }
+            return nil
+        } catch  where events.compactRevision > 0 {
+            // Of compacted writes, only the keys that still exist can be found.
+            let request = RangeRequest.with {
+                ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
+                    [0], [0], start + 1, true, 1
+                )
+            }
+            let found: ReceivedRangeResponse = try call(
+                .range, request.encoded(), milliseconds: Self.scanMilliseconds)
+            return found.kvs.first?.modRevision
+        }
+    }
+
+    /// Whether a deleted key had a lease that has ended; true if a compaction has removed the evidence.
+    private func hasExpired(_ key: Bytes, at revision: Int64) throws(StandbyFailure) -> Bool {
+        let request = RangeRequest.with {
+            ($0.key, $0.revision, $0.serializable) = (key, revision - 1, true)
+        }
+        do throws(StandbyFailure) {
+            let lease =
+                (try call(.range, request.encoded()) as ReceivedRangeResponse).kvs.first?.lease ?? 0
+            guard lease != 0 else { return false }
+            return try leases([lease]).allSatisfy { $0.remaining <= 0 }
+        } catch .refused(let status) where status.isAny(of: .compacted) {
+            return true
+        }
+    }
+}
