@@ -43,6 +43,9 @@ extension Survey {
         var parts = [
             "\(record.phase == .stopped ? "stopped following" : "following") \(record.source)"
         ]
+        if record.phase == .following, standbyLag?.revisions == nil {
+            parts.append("not connected")
+        }
         if let (seconds, revisions) = standbyLag {
             let count = revisions.map { ", \(Units.count(Int($0), "revision"))" } ?? ""
             parts.append("lag at most \(Units.duration(seconds: seconds))\(count)")
@@ -79,7 +82,9 @@ extension Survey {
     }
 
     private var standbyPromoted: Finding? {
-        guard leader?.report?.standby?.isReplaced == true else { return nil }
+        guard let report = leader?.report?.standby, report.isReplaced,
+            !report.record.phase.isReadOnly
+        else { return nil }
         return Finding(
             .standbyPromoted, .critical,
             "This cluster accepts writes, and so does its promoted standby (split brain).",
@@ -126,7 +131,7 @@ extension Survey {
                 fix:
                     "Promote its standby, and name that in --martlet-standby-of here. If no standby was promoted, "
                     + "\"martlet demote --cancel\" accepts writes again. If the sites differ, run "
-                    + "\"martlet resync\" here.")
+                    + "\"martlet resync\" here, and follow its advice.")
         case .promoted where record.strayRevision > 0:
             return Finding(
                 .formerSourceWritten, .critical,

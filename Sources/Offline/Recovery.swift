@@ -14,6 +14,8 @@ package final class Recovery {
     package let isInterrupted: Bool
     private let name: String
     private let peerURLs: [String]
+    /// A standby's record, which the recovery keeps; nil for any other cluster.
+    private let standby: StandbyRecord?
     private var uncommittedEntries = 0
     private var state: StoreState
     private var revision: Int64 = 0
@@ -24,6 +26,8 @@ package final class Recovery {
         self.store = store
         path = store.directory.root
         state = store.opened.pages.committedState
+        let record = try store.read(StandbyRecord.init(storedOn:))
+        standby = [.following, .stopped].contains(record.phase) ? record : nil
         let clusterInTables: UInt64
         (members, clusterInTables) = try store.read { (connection) throws(StorageError) in
             let cluster = try MetaTable(connection: connection).value(.clusterID) ?? 0
@@ -107,6 +111,10 @@ package final class Recovery {
             "  the cluster gets a new id: members of the old one cannot connect, and must restart with "
                 + "empty directories",
         ]
+        guard standby == nil else {
+            return (lines + ["  it stays a read-only standby, at revision \(revision)"]).joined(
+                separator: "\n")
+        }
         lines.append(
             bump.amount > 0
                 ? "  the revision becomes \(revision + bump.amount), and everything before is marked as "
@@ -132,7 +140,8 @@ package final class Recovery {
         let tables = StoppedTables(store)
         try tables.write { (connection) throws(StorageError) in
             try cluster.write(on: connection)
-            try bump.write(on: connection)
+            guard let standby else { return try bump.write(on: connection) }
+            try MetaTable(connection: connection).set(.standby, to: standby.encoded())
         }
         try tables.finish()
     }

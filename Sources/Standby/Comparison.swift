@@ -60,11 +60,11 @@ struct Comparison {
     /// Returns the first key of the next page; nil after the last page.
     private func comparePage(from start: Bytes) throws(StandbyFailure) -> Bytes? {
         var ours: [WireKeyValue] = []
+        var bytes = 0
         let end = try store.read { (keys, _) throws(StorageError) -> Bytes? in
             let bounds = KeyBounds(start: start, end: .unbounded)
             let cursor = try RangeCursor.make(reader: keys, bounds: bounds, at: nil, values: .full)
             defer { cursor.close() }
-            var bytes = 0
             while try cursor.next() {
                 let (key, record) = (Bytes(Array(cursor.key)), cursor.record)
                 guard ours.count < Self.keysPerPage, bytes < Self.bytesPerPage else { return key }
@@ -87,12 +87,13 @@ struct Comparison {
             ($0.key, $0.rangeEnd, $0.limit) = (start, end ?? [0], Int64(ours.count + 1))
             ($0.revision, $0.serializable) = (store.revision, true)
         }
-        let theirs: ReceivedRangeResponse = try source.call(
-            .range, request.encoded(), milliseconds: 15_000)
-        guard theirs.kvs == ours else {
-            throw .diverged(
-                "the source's keys at revision \(store.revision) differ from the standby's")
+        do throws(StandbyFailure) {
+            let theirs: ReceivedRangeResponse = try source.call(
+                .range, request.encoded(), milliseconds: 15_000)
+            if theirs.kvs == ours { return end }
+        } catch .tooLarge where 2 * bytes < store.budget.sourceMessageBytes {
+            // The source's page is far larger than the standby's.
         }
-        return end
+        throw .diverged("the source's keys at revision \(store.revision) differ from the standby's")
     }
 }

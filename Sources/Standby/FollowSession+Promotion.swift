@@ -52,7 +52,7 @@ extension FollowSession {
                 if StandbyBug.writesIgnored.isPlanted { return task.succeeded }
             #endif
             if let revision = try source.write(
-                after: quiet.revision, through: header, budget: store.budget)
+                after: quiet.revision, through: header, for: store)
             {
                 return task.refused(
                     "a client has just written revision \(revision) to the source: cut all clients off first"

@@ -15,7 +15,6 @@ final class FollowSession {
     private static let probesMax = 64
     /// How long to wait for events before looking for barriers and tasks again.
     private static let pollMilliseconds: UInt64 = 20
-    private static let stallMilliseconds: UInt64 = 20_000
 
     let store: StandbyStore
     let source: SourceClient
@@ -50,7 +49,7 @@ final class FollowSession {
             milliseconds: UInt64(settings.compareInterval.milliseconds), pauseFactor: 100)
         // The watch comes first, so that the source cannot be replaced unnoticed between the proof and the watch.
         events = try EventStream(
-            after: store.revision, of: clusterID, from: source, budget: store.budget)
+            after: store.revision, at: header, from: source, for: store)
         try check(header)
         #if SIMULATION
             if StandbyBug.historyUnchecked.isPlanted { return }
@@ -66,6 +65,7 @@ final class FollowSession {
     func step() throws(StandbyFailure) {
         if leases.schedule.isDue(at: now) { try leases.synchronize() }
         try receive()
+        if events.isFragmented, probes.isEmpty { try watchWithoutFragments() }
         if users.schedule.isDue(at: now) { try users.synchronize(confirms: false) }
         guard comparisons.isDue(at: now) else { return }
         let start = now
@@ -73,6 +73,15 @@ final class FollowSession {
         try users.synchronize(confirms: true)
         try leases.synchronize(readsAll: true)
         comparisons.ran(from: start, to: now)
+    }
+
+    private func watchWithoutFragments() throws(StandbyFailure) {
+        store.needsFragments = false
+        let header = ResponseHeader(
+            clusterID: clusterID, memberID: 0, revision: store.revision, raftTerm: 0)
+        events = try EventStream(after: store.revision, at: header, from: source, for: store)
+        // The connection of the proof still works, so the new watch has reached the same source.
+        try probe()
     }
 
     /// Returns false if the source has compacted the standby's revision.
@@ -106,7 +115,7 @@ final class FollowSession {
         stalledSince =
             probes.isEmpty || !changes.isEmpty || events.responseCount > responseCount
             ? nil : stalledSince ?? now
-        guard now.since(stalledSince ?? now) < Self.stallMilliseconds else {
+        guard now.since(stalledSince ?? now) < events.stallMilliseconds else {
             throw .failed(
                 "the watch sends nothing after revision \(store.revision), although the source has more"
             )

@@ -2,6 +2,7 @@
 // Belongs here: the order of the steps. Never here: when the data may be replaced (SourceFollower.swift).
 // The copy goes through the log, so all members get the same pages. After an interruption it starts again.
 
+internal import Formatting
 internal import Etcd
 internal import Member
 internal import Offline
@@ -9,19 +10,31 @@ internal import Storage
 
 extension StandbyStore {
     /// Changes nothing until the whole snapshot is on disk and verified.
-    func copy(from source: SourceClient, at header: ResponseHeader, beside path: String)
+    func copy(
+        from source: SourceClient, at header: ResponseHeader, beside path: String,
+        quotaBytes: Int64?
+    )
         throws(StandbyFailure)
     {
         let second = host.second
         let snapshot = try source.snapshot(beside: path)
-        let (last, users, rows) = try spooling { () throws(CommandError) in
-            (try snapshot.revision(), try snapshot.users(), try snapshot.leases())
+        let (size, users, rows) = try spooling { () throws(CommandError) in
+            (
+                try snapshot.measure(changeBytesMax: budget.messageBytes), try snapshot.users(),
+                try snapshot.leases()
+            )
         }
-        // Clients have seen the present revisions, and can learn that those are void only from a compaction.
-        guard max(1, snapshot.compacted) >= revision + (record.phase == .copying ? 0 : 1) else {
+        // Watches learn that the present data is void only if the revision after it is compacted too.
+        let needed = record.phase == .copying ? revision : revision + 2
+        guard max(1, snapshot.compacted) >= needed else {
             throw .failed(
-                "the source is not compacted beyond the standby's revision \(revision), so its data cannot replace "
-                    + "the standby's in place: compact it, or start a new standby with empty data directories"
+                "the data can be replaced only from a source that is compacted to revision \(needed) or later: "
+                    + (header.revision >= needed ? "compact it, or " : "")
+                    + "start a new standby with empty data directories")
+        }
+        guard size.bytes <= quotaBytes ?? .max else {
+            throw .failed(
+                "the source's data needs about \(Units.size(size.bytes)): raise the standby's --quota-backend-bytes"
             )
         }
         try apply(.beginCopy(compacted: snapshot.compacted))
@@ -38,7 +51,9 @@ extension StandbyStore {
             (changes, bytes) = ([], 0)
         }
         try apply(.rows(changes))
-        try apply(.endCopy(revision: max(last, header.revision), sourceClusterID: header.clusterID))
+        try apply(
+            .endCopy(
+                revision: max(size.revision, header.revision), sourceClusterID: header.clusterID))
     }
 
     private func erase() throws(StandbyFailure) {

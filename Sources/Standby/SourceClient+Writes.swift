@@ -8,14 +8,14 @@ internal import Storage
 
 extension SourceClient {
     /// Returns a revision after `start` that a client wrote; nil if only leases ended up to `header`'s revision.
-    func write(after start: Int64, through header: ResponseHeader, budget: MemoryBudget)
+    func write(after start: Int64, through header: ResponseHeader, for store: StandbyStore)
         throws(StandbyFailure) -> Int64?
     {
         guard start < header.revision else { return nil }
-        var events = try EventStream(after: start, of: header.clusterID, from: self, budget: budget)
+        var events = try EventStream(after: start, at: header, from: self, for: store)
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {
-                let changes = try events.next(within: 10_000, bytes: 1)
+                let changes = try events.next(within: events.stallMilliseconds, bytes: 1)
                 guard let first = changes.first else {
                     throw .failed("the watch does not send revision \(revision)")
                 }

@@ -31,6 +31,9 @@ final class SourceClient {
         try logIn()
     }
 
+    /// Whether the source has required a login.
+    var hasToken: Bool { !token.isEmpty }
+
     private func logIn() throws(StandbyFailure) {
         guard !settings.user.isEmpty else { return }
         token = ""
@@ -152,9 +155,13 @@ final class SourceClient {
     }
 
     /// Watches all keys on a second connection, whose flow control holds the events back during other calls.
-    func watch(after revision: Int64) throws(StandbyFailure) -> any SourceConnection {
+    func watch(after revision: Int64, fragments: Bool) throws(StandbyFailure)
+        -> any SourceConnection
+    {
         let request = WatchCreateRequest.with {
-            ($0.key, $0.rangeEnd, $0.startRevision, $0.fragment) = ([0], [0], revision + 1, true)
+            ($0.key, $0.rangeEnd, $0.startRevision, $0.fragment) = (
+                [0], [0], revision + 1, fragments
+            )
         }
         let stream = try host.connect(to: endpoint)
         try stream.begin(.watch, WatchRequest.create(request).encoded(), token: token)

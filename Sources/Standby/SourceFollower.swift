@@ -16,6 +16,7 @@ package final class SourceFollower {
     private let settings: StandbySettings
     private let clusterID: UInt64
     private let spoolPath: String
+    private let quotaBytes: Int64?
     private let store: StandbyStore
     private var session: FollowSession?
     /// After a promotion, the source's changes up to this revision were no writes.
@@ -32,9 +33,10 @@ package final class SourceFollower {
     package init(
         _ settings: StandbySettings, clusterID: UInt64, term: Term, pages: PageStore,
         status: SharedStatus,
-        budget: MemoryBudget, spoolPath: String, host: any StandbyHost
+        budget: MemoryBudget, quotaBytes: Int64? = nil, spoolPath: String, host: any StandbyHost
     ) {
         (self.settings, self.clusterID, self.spoolPath) = (settings, clusterID, spoolPath)
+        self.quotaBytes = quotaBytes
         store = StandbyStore(pages, status: status, term: term, budget: budget, host: host)
     }
 
@@ -48,7 +50,8 @@ package final class SourceFollower {
     package func step() -> UInt64 {
         do throws(StandbyFailure) {
             try store.reload()
-            try settings.isOn ? advance() : refuseTask("the leader lacks --martlet-standby-of")
+            try settings.isOn
+                ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
         } catch {
             session = nil
             handle(error)
@@ -103,18 +106,23 @@ package final class SourceFollower {
         // Attempts that keep failing take at most a fifth of the source's time.
         let start = now
         defer { nextAttempt = now.advanced(milliseconds: min(4 * now.since(start), 60_000)) }
-        if record.phase == .copying { try store.copy(from: source, at: header, beside: spoolPath) }
+        guard record.phase != .copying else { return try copy(from: source) }
         do throws(StandbyFailure) {
             try follow(source)
-        } catch .diverged where action == .replace && record.phase != .copying {
-            try store.copy(from: source, at: header, beside: spoolPath)
-            try follow(source)
+        } catch .diverged where action == .replace {
+            try copy(from: try SourceClient(endpoint, settings, host: store.host))
         }
+    }
+
+    private func copy(from source: SourceClient) throws(StandbyFailure) {
+        try store.copy(
+            from: source, at: try source.header(), beside: spoolPath, quotaBytes: quotaBytes)
+        try follow(source)
     }
 
     /// Two read-only clusters must not follow each other, so a demoted one follows another only if that is ahead.
     private func requireSuccessor(_ source: SourceClient) throws(StandbyFailure) {
-        let phase = try source.record().phase
+        let phase = try otherSitePhase(source)
         guard phase.isReadOnly else { return }
         guard phase == .demoted else { throw .failed("that cluster has not been promoted yet") }
         guard try source.header().revision > store.revision else {
@@ -124,26 +132,33 @@ package final class SourceFollower {
         }
     }
 
+    /// Also notes whether the other site was promoted in this cluster's place.
+    private func otherSitePhase(_ source: SourceClient) throws(StandbyFailure)
+        -> StandbyRecord.Phase
+    {
+        let theirs = try source.record()
+        store.progress.isReplaced = theirs.phase == .promoted && theirs.sourceClusterID == clusterID
+        return theirs.phase
+    }
+
     private func follow(_ source: SourceClient) throws(StandbyFailure) {
-        (checkedRevision, store.progress.isReplaced) = (0, false)
         session = try FollowSession(
             store, source, at: try source.header(), settings, spoolPath: spoolPath)
+        (checkedRevision, store.progress.isReplaced) = (0, false)
     }
 
     /// Looks for a second primary: a former source that is written, or a promoted standby of this cluster.
     private func checkOtherSite() throws(StandbyFailure) {
         nextAttempt = now.advanced(milliseconds: Self.retryMillisecondsMax)
         let source = try SourceClient(endpoint, settings, host: store.host)
-        let theirs = try source.record()
-        store.progress.isReplaced = theirs.phase == .promoted && theirs.sourceClusterID == clusterID
-        guard !theirs.phase.isReadOnly, store.record.phase == .promoted,
+        guard try !otherSitePhase(source).isReadOnly, store.record.phase == .promoted,
             store.record.strayRevision == 0
         else { return }
         let header = try source.header()
         // The source's address may have been moved to this cluster.
         guard header.clusterID != clusterID else { return }
         let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
-        if let revision = try source.write(after: start, through: header, budget: store.budget) {
+        if let revision = try source.write(after: start, through: header, for: store) {
             try store.apply(.strayWrite(revision: revision))
         }
         checkedRevision = header.revision
@@ -182,7 +197,7 @@ package final class SourceFollower {
 
     private func advice(after failure: StandbyFailure) -> String {
         guard case .diverged = failure, store.task?.request.action == .resume else { return "" }
-        return store.progress.sourceRevision > store.revision
+        return store.progress.sourceRevision > store.revision + 1
             ? ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
             : ". If the source is right, start a new standby with empty data directories"
     }

@@ -12,6 +12,8 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
     case interrupted
     /// The source rejected a call.
     case refused(RPCStatus)
+    /// A response exceeds `MemoryBudget.sourceMessageBytes`, which ends its connection.
+    case tooLarge
     /// Another attempt may succeed.
     case failed(String)
     /// The source does not continue the standby's history, or that can no longer be proved.
@@ -25,6 +27,7 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
                 + (status.isAny(of: .userNameEmpty, .userNotFound, .permissionDenied)
                     ? ": --martlet-standby-user or the certificate must name a user with the role root"
                     : "")
+        case .tooLarge: "a response exceeds an eighth of the memory limit"
         case .failed(let reason), .diverged(let reason): reason
         }
     }
@@ -66,6 +69,11 @@ package struct StandbyProgress: Sendable {
     package internal(set) var isReplaced = false
 
     package init() {}
+}
+
+extension MemoryBudget {
+    /// The limit on a response of the source, and on one revision.
+    package var sourceMessageBytes: Int { min(limitBytes / 8, 1 << 30) }
 }
 
 extension RPCStatus {

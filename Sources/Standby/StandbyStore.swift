@@ -17,6 +17,8 @@ final class StandbyStore {
     private(set) var record = StandbyRecord.empty
     private(set) var revision: Int64 = 1
     private var readIndex: LogIndex?
+    /// Whether a watch without fragments has failed, and the standby has not caught up since.
+    var needsFragments = false
     var progress = StandbyProgress() {
         didSet { host.publish(progress) }
     }

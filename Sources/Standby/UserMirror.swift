@@ -44,6 +44,7 @@ struct UserMirror {
                 || max(1, theirs.revision) != store.record.authRevision
         } catch .refused(let status) where status.code == .unimplemented {
             // etcd 3.4 does not report its auth revision.
+            if source.hasToken, !ours.isEnabled { return true }
             let users = (try source.call(.userList) as SourceNames).names.map(\.array)
             let roles = (try source.call(.roleList) as SourceNames).names.map(\.array)
             guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else {

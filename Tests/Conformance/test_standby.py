@@ -199,6 +199,45 @@ def test_an_emptied_source_stops_it_and_is_recovered_from_it(writes, stack, foll
     assert contents(theirs) == kept
 
 
+@pytest.mark.parametrize(("writes", "size", "reason"), [(21, 1, "compacted to revision 23"), (22, 500_000, "quota")])
+def test_a_replacement_that_cannot_succeed_keeps_the_data(writes, size, reason, stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    for number in range(20):
+        theirs.put(b"/%d" % number, b"v")
+    standby, _ = follow(source, "--quota-backend-bytes=3000000", f"--martlet-memory-limit={64 << 20}")
+    standby.stop()
+    source.stop()
+    shutil.rmtree(source.data_dir)
+    theirs = restart(stack, source)
+    for number in range(writes):
+        theirs.put(b"/%d" % number, b"w" * size)
+    ours = restart(stack, standby)
+    finding("standby-stopped", at(standby), saying="differ")
+    theirs.compact(theirs.revision())
+    refused("resync", "--replace", "--yes", at(standby), saying=reason)
+    assert set(local(ours).values()) == {b"v"}
+
+
+def test_a_mass_deletion_arrives(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5", flags=("--max-txn-ops=10000",)))
+    for part in range(15):
+        theirs.txn(success=[op_put(b"/%d.%d" % (part, n)) for n in range(10_000)])
+    _, ours = follow(source)
+    reach(ours, theirs.delete(b"/", b"0").header.revision)
+    assert not local(ours)
+
+
+def test_it_stays_a_standby_through_a_recovery(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    standby, _ = follow(source)
+    standby.stop()
+    martlet("recover", "--yes", f"--data-dir={standby.data_dir}")
+    ours = restart(stack, standby)
+    assert "standby" in error_of(lambda: ours.put(b"/k"))
+    reach(ours, theirs.put(b"/k", b"v").header.revision)
+    assert local(ours) == {b"/k": b"v"}
+
+
 def test_a_resync_records_its_gap_and_keeps_the_old_timeline(stack, follow, tmp_path):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     theirs.put(b"/gone", b"v" * 5000)
@@ -356,6 +395,8 @@ def test_two_martlet_sites_switch_there_and_back(stack):
         assert everything(clients[old]) == everything(clients[new])
     martlet("promote", "--force", "--yes", at(two))
     finding("standby-promoted", at(one))
+    martlet("demote", "--yes", at(one))
+    refused("demote", "--cancel", "--yes", at(one), saying="was promoted")
 
 
 @pytest.mark.cluster

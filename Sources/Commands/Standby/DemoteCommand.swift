@@ -35,7 +35,13 @@ enum DemoteCommand {
             let checked = try client.run(.with { $0.action = .resume })
             guard checked.record.phase != .following else { throw checked.record.wrongPhase }
             if checked.isAccepted {
-                Console.warn("The other site: \(RowText.line(checked.record.task.refusal)).")
+                guard try client.survey().standby?.report.isReplaced != true else {
+                    throw .refused(
+                        "this cluster's standby was promoted, and accepts writes: demote that one first"
+                    )
+                }
+                Console.warn(
+                    "No promoted standby was found: \(RowText.line(checked.record.task.refusal)).")
             }
             try client.confirm(
                 "If a standby was promoted, two clusters will accept writes. Cancel the demotion?")

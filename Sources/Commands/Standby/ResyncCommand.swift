@@ -36,7 +36,10 @@ enum ResyncCommand {
         let record = state.record
         guard state.isAccepted else { throw record.wrongPhase }
         guard record.task.refusal.isEmpty else {
-            throw .refused(RowText.line(record.task.refusal))
+            let note =
+                record.phase == .copying
+                ? ". The old data is discarded, and the copy is retried" : ""
+            throw .refused(RowText.line(record.task.refusal) + note)
         }
         guard record.phase == .following else { throw record.wrongPhase }
         Console.printLine(

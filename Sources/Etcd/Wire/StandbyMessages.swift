@@ -192,7 +192,7 @@ package struct StandbyReport: FieldMessage {
     package var sourceRevision: Int64 = 0
     /// Why the last attempt to follow the source failed.
     package var failure = ""
-    /// Whether this cluster accepts writes although its standby was promoted.
+    /// Whether the other site was promoted as a standby of this cluster.
     package var isReplaced = false
 
     package static var empty: Self { Self() }

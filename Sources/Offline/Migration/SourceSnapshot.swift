@@ -55,6 +55,8 @@ package final class SourceSnapshot {
         }
     }
 
+    private static let rowBytes = 32
+
     private let store: EtcdStore
     private var cursor: BoltCursor?
 
@@ -62,9 +64,27 @@ package final class SourceSnapshot {
 
     package var compacted: Int64 { store.compacted ?? 0 }
 
-    /// Returns the snapshot's revision, after checking that every change can be read.
-    package func revision() throws(CommandError) -> Int64 {
-        max(compacted, try store.lastRevision())
+    /// Reads every change, and returns the snapshot's revision and roughly the bytes that it needs in a store.
+    package func measure(changeBytesMax: Int) throws(CommandError) -> (
+        revision: Int64, bytes: Int64
+    ) {
+        var (revision, bytes, largest) = (max(1, compacted), 0, 0)
+        try withFileErrors(store.file.path) { () throws(BoltError) in
+            let changes = try store.bolt.bucket("key")
+            while let changes, try changes.next() {
+                (bytes, largest) = (
+                    bytes + changes.value.count + Self.rowBytes, max(largest, changes.value.count)
+                )
+                guard largest <= changeBytesMax else { return }
+                revision = max(revision, try EtcdChange(changes).revision.main)
+            }
+        }
+        guard largest <= changeBytesMax else {
+            throw .refused(
+                "the source has a value of \(Units.size(largest)): raise the standby's memory limit"
+            )
+        }
+        return (revision, Int64(bytes + bytes / 8))
     }
 
     package func users() throws(CommandError) -> EtcdAuth {

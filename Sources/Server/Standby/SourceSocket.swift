@@ -17,13 +17,17 @@ final class SourceSocket: SourceConnection {
     private let isInterrupted: () -> Bool
 
     /// Reads the certificates, so that a renewed one is used by the next connection.
-    init(to url: EndpointURL, _ settings: StandbySettings, isInterrupted: @escaping () -> Bool)
+    init(
+        to url: EndpointURL, _ settings: StandbySettings, messageBytesMax: Int,
+        isInterrupted: @escaping () -> Bool
+    )
         throws(StandbyFailure)
     {
         let target = ClientTarget(
             host: url.host, port: url.scheme.isUnix ? nil : url.port,
             tls: url.scheme.isSecure ? settings.tls : nil)
         client = try Self.calling { () throws(ClientError) in try GRPCClient(to: target) }
+        client.messageBytesMax = messageBytesMax
         self.isInterrupted = isInterrupted
     }
 
@@ -39,9 +43,10 @@ final class SourceSocket: SourceConnection {
         repeat {
             guard !isInterrupted() else { throw .interrupted }
             let slice = Int32(min(deadline.since(MonotonicClock.now), Self.sliceMilliseconds))
-            if try Self.calling({ () throws(ClientError) in try client.poll(milliseconds: slice) })
-            {
-                return true
+            do throws(ClientError) {
+                if try client.poll(milliseconds: slice) { return true }
+            } catch {
+                throw client.hasOversizedMessage ? .tooLarge : .failed("\(error)")
             }
         } while MonotonicClock.now < deadline
         return false

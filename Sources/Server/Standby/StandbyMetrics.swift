@@ -69,7 +69,7 @@ final class StandbyMetrics: Sendable {
             report.record = state.record
             // A task's refusal may name a lease, and reports need no login.
             report.record.task = .empty
-            report.isReplaced = state.progress?.isReplaced == true && !state.record.phase.isReadOnly
+            report.isReplaced = state.progress?.isReplaced == true
             guard let progress = state.progress, state.record.phase.isReadOnly else { return }
             report.failure = progress.failure
             guard state.record.phase != .demoted else { return }

@@ -17,6 +17,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `awaited` and `outcome`; `thread` is the owner's, the rest the thread's.
     private let configuration: Configuration
     private let identity: Identity
+    private let budget: MemoryBudget
     private let pages: PageStore
     private let spoolPath: String
     private let inbox: ReplicaInbox
@@ -49,6 +50,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         (self.inbox, self.metrics, self.logger, failures) = (
             inbox, metrics, logger, RateLimitedWarning(logger)
         )
+        budget = configuration.memoryBudget
         reader = LoopStore(pages: pages) { _ in }
     }
 
@@ -90,7 +92,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                 SourceFollower(
                     configuration.standby, clusterID: identity.clusterID, term: $0, pages: pages,
                     status: inbox.status,
-                    budget: configuration.memoryBudget, spoolPath: spoolPath, host: self)
+                    budget: budget, quotaBytes: configuration.quotaBackendBytes,
+                    spoolPath: spoolPath, host: self)
             }
             metrics.state.withLock { $0.progress = term.map { _ in StandbyProgress() } }
         }
@@ -121,7 +124,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private func log(_ record: StandbyRecord, revision: Int64) {
         var metadata: Logger.Metadata = ["source": "\(record.source)", "revision": "\(revision)"]
         switch record.phase {
-        case .copying: logger.info("copying the source", metadata: metadata)
+        case .copying: logger.info("copying the source")
         case .following: logger.info("following the source", metadata: metadata)
         case .promoted:
             logger.info("the cluster is promoted, and accepts writes", metadata: metadata)
@@ -152,7 +155,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     var isStopping: Bool { stopping.isTriggered || leadingTerm != follower?.term }
 
     func connect(to endpoint: EndpointURL) throws(StandbyFailure) -> any SourceConnection {
-        try SourceSocket(to: endpoint, configuration.standby) { [unowned self] in
+        try SourceSocket(
+            to: endpoint, configuration.standby, messageBytesMax: budget.sourceMessageBytes
+        ) { [unowned self] in
             // A long wait must not hide a forced promotion from the metrics.
             publishRecord()
             return isStopping

@@ -9,7 +9,6 @@ internal import Calls
 public final class GRPCClient {
     /// The flow-control window, large enough for full throughput on a high-latency link.
     private static let windowBytes: Int32 = 8 << 20
-    private static let messageBytesMax = 64 << 20
     private static let readBytes = 256 << 10
     /// The server is considered dead after this many consecutive read timeouts; it is pinged between them.
     private static let readTimeoutsMax = 3
@@ -34,6 +33,9 @@ public final class GRPCClient {
     /// The call that `begin` started.
     private var current = OpenCall()
     private var fault: String?
+    package var messageBytesMax = 64 << 20
+    /// Whether the connection has failed because a message exceeded `messageBytesMax`.
+    package private(set) var hasOversizedMessage = false
 
     /// Connects to `target`.
     public init(to target: ClientTarget) throws(ClientError) {
@@ -254,10 +256,11 @@ public final class GRPCClient {
         guard let call = calls[stream] else { return }
         var rest = bytes
         while !rest.isEmpty, fault == nil {
-            switch call.reader.next(&rest, bytesMax: Self.messageBytesMax) {
+            switch call.reader.next(&rest, bytesMax: messageBytesMax) {
             case .needsMore: return
             case .message(let message): call.messages.append(message)
-            case .tooLarge(let count): fault = "a message of \(count) bytes"
+            case .tooLarge(let count):
+                (fault, hasOversizedMessage) = ("a message of \(count) bytes", true)
             case .compressed, .unexpectedCompression:
                 fault = "a compressed message, which was not asked for"
             case .badFlag(let flag): fault = "a message with the flag \(flag)"

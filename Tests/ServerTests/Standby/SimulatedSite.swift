@@ -19,7 +19,7 @@ final class SimulatedSite {
     private var partition: (member: Int, until: UInt64)?
 
     init(clusterID: UInt64, stored: [FaultyDisk] = [], standbyOf source: String = "") throws {
-        world = try ClusterWorld(3, stored: stored, clusterID: clusterID) {
+        world = try ClusterWorld(3, stored: stored, clusterID: clusterID, segmentBytes: 256 << 10) {
             $0.standbySource = source
         }
         _ = world.awaitLeader()
@@ -31,7 +31,9 @@ final class SimulatedSite {
 
     /// Fragments are tiny, so that they end within revisions.
     private func router(of member: Int) -> RouterRig {
-        RouterRig(beside: world[member], fragmentBytesMax: 60)
+        let rig = RouterRig(beside: world[member], fragmentBytesMax: 60)
+        rig.loop.pass(milliseconds: world.now)
+        return rig
     }
 
     private func close(_ rig: RouterRig) {
@@ -43,7 +45,15 @@ final class SimulatedSite {
     var newest: ReplicaRig {
         (0..<3).map { world[$0] }.max { $0.status.applied < $1.status.applied } ?? world[0]
     }
-    var disks: [FaultyDisk] { (0..<3).map { world.disk(of: $0).afterCrash(.everything) } }
+
+    /// Copies all disks, which restarts all members.
+    func backUp() throws -> [FaultyDisk] {
+        try (0..<3).map { member in
+            let copy = world.disk(of: member).afterCrash(.everything)
+            try kill(member)
+            return copy
+        }
+    }
 
     func record() throws -> StandbyRecord {
         try newest.read { (keys, _) throws(StorageError) in
@@ -51,7 +61,8 @@ final class SimulatedSite {
         }
     }
 
-    func tick() {
+    func tick() throws {
+        for rig in routers where world.now % 250 == 0 { try rig.rig.log.housekeep() }
         if let (member, until) = partition, world.now >= until {
             world.isolate(member, false)
             partition = nil
@@ -95,6 +106,7 @@ final class SimulatedConnection: SourceConnection {
     /// When the next message of a watch arrives.
     private var arrival = Tick(milliseconds: 0)
     private var isWatch = false
+    private var messageBytesMax = Int.max
 
     init(_ simulation: StandbySimulation, to rig: RouterRig) {
         (self.simulation, self.rig) = (simulation, rig)
@@ -117,6 +129,9 @@ final class SimulatedConnection: SourceConnection {
         simulation.passStep()
         try checkOpen()
         (call, takenCount, isWatch) = (rig.call(method, request), 0, method == .watch)
+        if isWatch, case .create(let watch) = WatchRequest(valid: request), !watch.fragment {
+            messageBytesMax = 100
+        }
         simulation.source.settle()
     }
 
@@ -124,6 +139,9 @@ final class SimulatedConnection: SourceConnection {
         let deadline = simulation.now.advanced(milliseconds: milliseconds)
         while true {
             try checkOpen()
+            if call.messages.dropFirst(takenCount).first?.count ?? 0 > messageBytesMax {
+                throw .tooLarge
+            }
             if simulation.now >= arrival, takenCount < call.messages.count || !call.isOpen {
                 return true
             }

@@ -12,7 +12,7 @@ import TestSupport
 extension StandbySimulation {
     func runLife() throws {
         try awaitPhase(.following)
-        let backup = source.disks
+        let backup = try source.backUp()
         try followThroughFaults()
         switch random(3) {
         case 0: try pointAtWrongSource()

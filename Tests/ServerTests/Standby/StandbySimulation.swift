@@ -90,9 +90,9 @@ final class StandbySimulation: StandbyHost {
 
     func tick() {
         now = now.advanced(milliseconds: SimulatedSite.tickMilliseconds)
-        source.tick()
-        standby.tick()
         do {
+            try source.tick()
+            try standby.tick()
             if writes, now.milliseconds % 125 == 0 { write() }
             if renews, now.milliseconds % 1000 == 0 {
                 source.call(.leaseKeepAlive, LeaseKeepAliveRequest.with { $0.id = Self.lockLease })

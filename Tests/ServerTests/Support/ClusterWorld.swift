@@ -25,6 +25,7 @@ final class ClusterWorld {
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
     private let clusterID: UInt64
+    private let segmentBytes: Int
     private(set) var ids: [UInt64] = []
     private(set) var snapshotFetches: [(member: Int, from: UInt64)] = []
     /// Nothing is forwarded: connections for requests don't stand.
@@ -49,9 +50,10 @@ final class ClusterWorld {
     ///   - ids: their IDs, if a member has been replaced.
     init(
         _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil, clusterID: UInt64 = 0xc1,
+        segmentBytes: Int = Storage.LogLimits.segmentBytes,
         _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
-        (self.adjust, self.clusterID) = (adjust, clusterID)
+        (self.adjust, self.clusterID, self.segmentBytes) = (adjust, clusterID, segmentBytes)
         rigs = Array(repeating: nil, count: count)
         disks = stored
         for _ in stored.count..<count { try addDisk() }
@@ -71,7 +73,7 @@ final class ClusterWorld {
         let rig = try ReplicaRig(
             disk: disks[place], now: now, seed: UInt64(place + 1 + 100 * starts),
             identity: Identity(clusterID: clusterID, memberID: ids[place]),
-            initialMembers: (0..<initialMembers).map { Self.row($0) }
+            initialMembers: (0..<initialMembers).map { Self.row($0) }, segmentBytes: segmentBytes
         ) { settings in
             settings.member = Self.row(place)
             settings.member.id = self.ids[place]
