@@ -21,7 +21,7 @@ extension Survey {
     /// The lag, which only the leader knows, and in revisions only once the source has responded to it.
     private var standbyLag: (seconds: Double, revisions: Int64?)? {
         guard let (member, report) = standby, member.leader == member.id,
-            [.following, .stopped].contains(report.record.phase)
+            report.record.phase.hasSourceData
         else { return nil }
         let isKnown = report.sourceRevision > 0 && report.failure.isEmpty
         return (
@@ -44,7 +44,7 @@ extension Survey {
             "\(record.phase == .stopped ? "stopped following" : "following") \(record.source)"
         ]
         if record.phase == .following, standbyLag?.revisions == nil {
-            parts.append("not connected")
+            parts.append("interrupted")
         }
         if let (seconds, revisions) = standbyLag {
             let count = revisions.map { ", \(Units.count(Int($0), "revision"))" } ?? ""
@@ -121,7 +121,8 @@ extension Survey {
                 "The standby has stopped following its source, and keeps its data of revision \(member.revision).",
                 evidence: [record.stopReason],
                 fix:
-                    "If the source has lost data, recover it with \"martlet undo --from\" this standby, or run "
+                    "If the source has lost data, recover it with \"martlet undo PREFIX --to=\(member.revision) "
+                    + "--from=STANDBY_URL\", or run "
                     + "\"martlet promote --force\". If the source is right, run \"martlet resync\"."
             )
         case .demoted:

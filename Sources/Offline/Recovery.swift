@@ -14,8 +14,8 @@ package final class Recovery {
     package let isInterrupted: Bool
     private let name: String
     private let peerURLs: [String]
-    /// A standby's record, which the recovery keeps; nil for any other cluster.
-    private let standby: StandbyRecord?
+    /// The recovery keeps this record, so that a standby or a demoted cluster stays read-only.
+    private var standby = StandbyRecord.empty
     private var uncommittedEntries = 0
     private var state: StoreState
     private var revision: Int64 = 0
@@ -26,8 +26,6 @@ package final class Recovery {
         self.store = store
         path = store.directory.root
         state = store.opened.pages.committedState
-        let record = try store.read(StandbyRecord.init(storedOn:))
-        standby = [.following, .stopped].contains(record.phase) ? record : nil
         let clusterInTables: UInt64
         (members, clusterInTables) = try store.read { (connection) throws(StorageError) in
             let cluster = try MetaTable(connection: connection).value(.clusterID) ?? 0
@@ -72,6 +70,7 @@ package final class Recovery {
     /// Applies the log entries beyond the commit index.
     func applyUncommitted() throws(CommandError) {
         uncommittedEntries = try store.applyUncommitted()
+        standby = try store.read(StandbyRecord.init(storedOn:))
         state = store.opened.pages.committedState
     }
 
@@ -111,9 +110,11 @@ package final class Recovery {
             "  the cluster gets a new id: members of the old one cannot connect, and must restart with "
                 + "empty directories",
         ]
-        guard standby == nil else {
-            return (lines + ["  it stays a read-only standby, at revision \(revision)"]).joined(
-                separator: "\n")
+        guard !standby.phase.isReadOnly else {
+            return
+                (lines + ["  it stays read-only (\(standby.phase.name)), at revision \(revision)"])
+                .joined(
+                    separator: "\n")
         }
         lines.append(
             bump.amount > 0
@@ -140,7 +141,8 @@ package final class Recovery {
         let tables = StoppedTables(store)
         try tables.write { (connection) throws(StorageError) in
             try cluster.write(on: connection)
-            guard let standby else { return try bump.write(on: connection) }
+            if !standby.phase.isReadOnly { try bump.write(on: connection) }
+            guard standby.phase != .none else { return }
             try MetaTable(connection: connection).set(.standby, to: standby.encoded())
         }
         try tables.finish()

@@ -90,7 +90,7 @@ struct EventStream {
                 (last, wholeCount) = (PackedRevision(main: revision), pending.count)
             } else if revision == last.main, wholeCount < pending.count {
                 guard last < .last(of: revision) else {
-                    throw .failed("revision \(revision) has too many changes for Martlet")
+                    throw .blocked("revision \(revision) has too many changes for Martlet")
                 }
                 last = PackedRevision(main: revision, sub: last.sub + 1)
             } else {
@@ -107,7 +107,7 @@ struct EventStream {
         #endif
         let revisionBytesMax = store.budget.sourceMessageBytes
         guard wholeCount > 0 || pendingBytes <= revisionBytesMax else {
-            throw .failed(
+            throw .blocked(
                 "revision \(last.main) exceeds \(Units.size(revisionBytesMax)): raise the standby's memory limit"
             )
         }

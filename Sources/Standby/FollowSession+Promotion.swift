@@ -30,6 +30,11 @@ extension FollowSession {
             return task.refused(
                 "the source is itself a standby: promote that one, and then switch from it")
         }
+        let status: SourceStatus = try source.call(.status)
+        guard !status.errors.contains(where: { $0.contains("CORRUPT") }) else {
+            return task.refused(
+                "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
+        }
         let isFenced = phase == .demoted
         let needsQuiet = !isFenced && !isPreparation
         let period = min(UInt64(clamping: request.quietMilliseconds), Self.quietMillisecondsMax)

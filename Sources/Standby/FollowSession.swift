@@ -11,7 +11,7 @@ final class FollowSession {
     /// The source had `revision` at some time after `sent`, which is after barrier `barrier` was requested.
     private typealias Probe = (sent: Tick, revision: Int64, barrier: UInt64)
 
-    private static let probeMilliseconds: UInt64 = 250
+    private static let probeMilliseconds: UInt64 = 500
     private static let probesMax = 64
     /// How long to wait for events before looking for barriers and tasks again.
     private static let pollMilliseconds: UInt64 = 20
@@ -63,10 +63,11 @@ final class FollowSession {
 
     /// Does the work that is due, and applies the events that arrive within a moment.
     func step() throws(StandbyFailure) {
+        // Users come first, because they can reveal a restore that has changed no key.
+        if users.schedule.isDue(at: now) { try users.synchronize(confirms: false) }
         if leases.schedule.isDue(at: now) { try leases.synchronize() }
         try receive()
         if events.isFragmented, probes.isEmpty { try watchWithoutFragments() }
-        if users.schedule.isDue(at: now) { try users.synchronize(confirms: false) }
         guard comparisons.isDue(at: now) else { return }
         let start = now
         _ = try compare()

@@ -16,11 +16,13 @@ extension SourceClient {
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {
                 let changes = try events.next(within: events.stallMilliseconds, bytes: 1)
-                guard let first = changes.first else {
+                guard !changes.isEmpty else {
                     throw .failed("the watch does not send revision \(revision)")
                 }
                 if changes.contains(where: \.record.isLive) { return revision }
-                if try !hasExpired(first.key, at: revision) { return revision }
+                // A sample from both ends bounds the cost of a large lease.
+                let sample = changes.prefix(16) + changes.dropFirst(16).suffix(16)
+                if try !haveExpired(sample.map(\.key), at: revision) { return revision }
             }
             return nil
         } catch  where events.compactRevision > 0 {
@@ -36,16 +38,20 @@ extension SourceClient {
         }
     }
 
-    /// Whether a deleted key had a lease that has ended; true if a compaction has removed the evidence.
-    private func hasExpired(_ key: Bytes, at revision: Int64) throws(StandbyFailure) -> Bool {
-        let request = RangeRequest.with {
-            ($0.key, $0.revision, $0.serializable) = (key, revision - 1, true)
-        }
+    /// Whether deleted keys shared a lease that has ended; true if a compaction has removed the evidence.
+    private func haveExpired(_ keys: [Bytes], at revision: Int64) throws(StandbyFailure) -> Bool {
         do throws(StandbyFailure) {
-            let lease =
-                (try call(.range, request.encoded()) as ReceivedRangeResponse).kvs.first?.lease ?? 0
-            guard lease != 0 else { return false }
-            return try leases([lease]).allSatisfy { $0.remaining <= 0 }
+            var ids = Set<Int64>()
+            for key in keys {
+                let request = RangeRequest.with {
+                    ($0.key, $0.revision, $0.serializable) = (key, revision - 1, true)
+                }
+                ids.insert(
+                    (try call(.range, request.encoded()) as ReceivedRangeResponse).kvs.first?.lease
+                        ?? 0)
+            }
+            guard ids.count == 1, !ids.contains(0) else { return false }
+            return try leases(Array(ids)).allSatisfy { $0.remaining <= 0 }
         } catch .refused(let status) where status.isAny(of: .compacted) {
             return true
         }

@@ -108,7 +108,7 @@ final class SourceClient {
         do throws(StandbyFailure) {
             return (try call(.standby) as StandbyResponse).record
         } catch .refused(let status)
-            where status.code == .unimplemented || status.isAny(of: .leaseNotFound)
+            where status.lacksStandbySupport
         {
             return .empty
         }

@@ -12,6 +12,7 @@ package import Storage
 package final class SourceFollower {
     private static let idleMilliseconds: UInt64 = 100
     private static let retryMillisecondsMax: UInt64 = 5000
+    private static let blockedMilliseconds: UInt64 = 600_000
 
     private let settings: StandbySettings
     private let clusterID: UInt64
@@ -122,7 +123,8 @@ package final class SourceFollower {
 
     /// Two read-only clusters must not follow each other, so a demoted one follows another only if that is ahead.
     private func requireSuccessor(_ source: SourceClient) throws(StandbyFailure) {
-        let phase = try otherSitePhase(source)
+        let phase = try source.record().phase
+        store.progress.isReplaced = phase == .promoted
         guard phase.isReadOnly else { return }
         guard phase == .demoted else { throw .failed("that cluster has not been promoted yet") }
         guard try source.header().revision > store.revision else {
@@ -130,15 +132,6 @@ package final class SourceFollower {
                 "that cluster is demoted too, without later revisions: cancel the demotion of the one that served last"
             )
         }
-    }
-
-    /// Also notes whether the other site was promoted in this cluster's place.
-    private func otherSitePhase(_ source: SourceClient) throws(StandbyFailure)
-        -> StandbyRecord.Phase
-    {
-        let theirs = try source.record()
-        store.progress.isReplaced = theirs.phase == .promoted && theirs.sourceClusterID == clusterID
-        return theirs.phase
     }
 
     private func follow(_ source: SourceClient) throws(StandbyFailure) {
@@ -151,12 +144,13 @@ package final class SourceFollower {
     private func checkOtherSite() throws(StandbyFailure) {
         nextAttempt = now.advanced(milliseconds: Self.retryMillisecondsMax)
         let source = try SourceClient(endpoint, settings, host: store.host)
-        guard try !otherSitePhase(source).isReadOnly, store.record.phase == .promoted,
+        let phase = try source.record().phase
+        let header = phase.isReadOnly ? nil : try source.header()
+        // The source's address may have been moved to this cluster.
+        store.progress.isReplaced = phase == .promoted && header?.clusterID != clusterID
+        guard let header, header.clusterID != clusterID, store.record.phase == .promoted,
             store.record.strayRevision == 0
         else { return }
-        let header = try source.header()
-        // The source's address may have been moved to this cluster.
-        guard header.clusterID != clusterID else { return }
         let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
         if let revision = try source.write(after: start, through: header, for: store) {
             try store.apply(.strayWrite(revision: revision))
@@ -176,6 +170,9 @@ package final class SourceFollower {
             Self.idleMilliseconds << rounds,
             store.record.phase == .demoted ? 1000 : Self.retryMillisecondsMax)
         nextAttempt = max(nextAttempt, now.advanced(milliseconds: pause))
+        if case .blocked = failure {
+            nextAttempt = now.advanced(milliseconds: Self.blockedMilliseconds)
+        }
         if store.record.phase.isReadOnly { store.progress.failure = reason }
         let task = store.task?.number ?? 0
         taskFailures = (task, task == taskFailures.task ? taskFailures.count + 1 : 1)

@@ -100,3 +100,14 @@ struct SourceNames: FieldMessage {
         try fields.field(2, &names)
     }
 }
+
+struct SourceStatus: FieldMessage {
+    /// Includes a line for each alarm.
+    var errors: [String] = []
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(8, &errors)
+    }
+}

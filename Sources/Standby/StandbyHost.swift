@@ -16,6 +16,8 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
     case tooLarge
     /// Another attempt may succeed.
     case failed(String)
+    /// A revision exceeds a limit of the standby, so another attempt would only load the source.
+    case blocked(String)
     /// The source does not continue the standby's history, or that can no longer be proved.
     case diverged(String)
 
@@ -28,7 +30,7 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
                     ? ": --martlet-standby-user or the certificate must name a user with the role root"
                     : "")
         case .tooLarge: "a response exceeds an eighth of the memory limit"
-        case .failed(let reason), .diverged(let reason): reason
+        case .failed(let reason), .blocked(let reason), .diverged(let reason): reason
         }
     }
 }
@@ -65,7 +67,7 @@ package struct StandbyProgress: Sendable {
     package internal(set) var sourceRevision: Int64 = 0
     /// Why the last attempt failed; empty once the standby has caught up again.
     package internal(set) var failure = ""
-    /// Whether the other site was promoted as a standby of this cluster.
+    /// Whether the other site was promoted, and accepts writes.
     package internal(set) var isReplaced = false
 
     package init() {}

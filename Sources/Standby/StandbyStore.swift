@@ -77,7 +77,7 @@ final class StandbyStore {
             throw .diverged(
                 "a change of the source after revision \(revision) does not fit the standby's keys")
         case .failure(EtcdError.requestTooLarge.status):
-            throw .failed(
+            throw .blocked(
                 "a change after revision \(revision) exceeds the memory limit of a member of the standby"
             )
         case .notTaken, .failure(EtcdError.leaderChanged.status),

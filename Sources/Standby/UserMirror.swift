@@ -40,8 +40,15 @@ struct UserMirror {
         }
         do throws(StandbyFailure) {
             let theirs: SourceAuthStatus = try source.call(.authStatus)
-            return theirs.isEnabled != ours.isEnabled
-                || max(1, theirs.revision) != store.record.authRevision
+            // Only enabling authentication keeps the auth revision, so the pair never decreases.
+            let (current, copied) = (
+                (max(1, theirs.revision), theirs.isEnabled ? 1 : 0),
+                (store.record.authRevision, ours.isEnabled ? 1 : 0)
+            )
+            guard current >= copied else {
+                throw .diverged("the source has older users than the standby: it was restored")
+            }
+            return current != copied
         } catch .refused(let status) where status.code == .unimplemented {
             // etcd 3.4 does not report its auth revision.
             if source.hasToken, !ours.isEnabled { return true }

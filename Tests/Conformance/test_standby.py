@@ -238,6 +238,57 @@ def test_it_stays_a_standby_through_a_recovery(stack, follow):
     assert local(ours) == {b"/k": b"v"}
 
 
+def test_a_recovery_keeps_a_demotion(stack):
+    server, _ = stack.enter_context(serving())
+    martlet("demote", "--yes", at(server))
+    server.kill()
+    martlet("recover", "--yes", f"--data-dir={server.data_dir}")
+    client = restart(stack, server)
+    assert "demoted" in error_of(lambda: client.put(b"/k"))
+    martlet("demote", "--cancel", "--yes", at(server))
+    client.put(b"/k")
+
+
+@pytest.mark.cluster
+def test_a_recovery_keeps_a_promotion_that_is_the_last_entry(stack):
+    source, _ = stack.enter_context(serving())
+    site = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}",)))
+    wait_following(survivor := site.members[site.follower()])
+    assert status(at(source))["members"][0]["last_backup"] is None
+    martlet("promote", at(survivor))
+    time.sleep(1)  # until the follower has persisted the entry
+    for member in site.members:
+        member.kill()
+    martlet("recover", "--yes", f"--data-dir={survivor.data_dir}")
+    assert restart(stack, survivor).put(b"/k").header.revision > 10**9
+
+
+def test_a_source_that_lost_only_users_stops_it(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    Auth(theirs).add_role("app")
+    standby, ours = follow(source)
+    source.stop()
+    refused(f"--data-dir={source.data_dir}", f"--martlet-standby-of={source.url}", saying="has etcd's data")
+    shutil.rmtree(source.data_dir)
+    source.start()
+    finding("standby-stopped", at(standby), saying="older users")
+    assert Auth(ours).roles() == ["app"]
+
+
+def test_a_corrupt_source_is_refused_and_a_mixed_deletion_is_a_write(stack, follow):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    theirs.put(b"/a", lease=(lease := theirs.grant(600).ID))
+    theirs.put(b"/b")
+    standby, _ = follow(source)
+    theirs.alarm("ACTIVATE", 1, "CORRUPT")
+    refused("promote", "--dry-run", at(standby), saying="CORRUPT")
+    theirs.alarm("DEACTIVATE", 1, "CORRUPT")
+    martlet("promote", "--renewal-interval=1s", at(standby))
+    theirs.delete(b"/", b"0")
+    theirs.revoke(lease)
+    finding("former-source-written", at(standby))
+
+
 def test_a_resync_records_its_gap_and_keeps_the_old_timeline(stack, follow, tmp_path):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     theirs.put(b"/gone", b"v" * 5000)

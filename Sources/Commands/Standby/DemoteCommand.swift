@@ -31,6 +31,9 @@ enum DemoteCommand {
         let record = try client.send().record
         guard record.phase == .demoted || !record.phase.isReadOnly else { throw record.wrongPhase }
         guard try !flags.boolean("cancel") else {
+            guard record.phase == .demoted else {
+                throw .refused("this cluster is not demoted: check --endpoints")
+            }
             // This makes the cluster follow a standby that has just been promoted, if its members name that.
             let checked = try client.run(.with { $0.action = .resume })
             guard checked.record.phase != .following else { throw checked.record.wrongPhase }
@@ -41,7 +44,8 @@ enum DemoteCommand {
                     )
                 }
                 Console.warn(
-                    "No promoted standby was found: \(RowText.line(checked.record.task.refusal)).")
+                    "Make sure yourself that no standby was promoted: \(RowText.line(checked.record.task.refusal))."
+                )
             }
             try client.confirm(
                 "If a standby was promoted, two clusters will accept writes. Cancel the demotion?")
@@ -59,7 +63,7 @@ enum DemoteCommand {
         let result = try client.send(.with { $0.action = .demote })
         guard result.record.phase == .demoted else { throw result.record.wrongPhase }
         Console.printLine(
-            "Demoted at revision \(result.header.revision). Run \"martlet promote\" on the standby."
+            "Demoted at revision \(result.header.revision). Its standby can be promoted, unless it already is."
         )
     }
 }

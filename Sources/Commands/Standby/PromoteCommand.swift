@@ -124,7 +124,7 @@ enum PromoteCommand {
     private static func force(
         _ client: StandbyClient, _ state: StandbyResponse, _ flags: CommandFlags
     ) throws(CommandError) {
-        guard [.following, .stopped].contains(state.record.phase) else {
+        guard state.record.phase.hasSourceData else {
             throw state.record.wrongPhase
         }
         let bump = try flags.integer("bump-revision", in: 1...RevisionBump.amountMax / 2)

@@ -27,7 +27,7 @@ struct StandbyClient {
             do throws(ClientError) {
                 return try client.attempt(.standby, request.encoded())
             } catch .refused(let status)
-                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
+                where status.lacksStandbySupport
             {
                 throw .protocolError(
                     reason:

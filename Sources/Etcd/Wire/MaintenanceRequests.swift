@@ -59,7 +59,7 @@ package struct HashRequest: EmptyWireMessage, Hashable {
 package struct SnapshotRequest: FieldMessage, Hashable {
     /// Requests a SQLite file regardless of the server's snapshot format; a Martlet extension that etcd ignores.
     package var wantsSQLite = false
-    /// Requests etcd's format in the same way.
+    /// Requests etcd's format in the same way; only a standby sets it.
     package var wantsEtcd = false
 
     package static var empty: Self { Self() }

@@ -1,6 +1,8 @@
 // StandbyMessages.swift: the messages of /martletpb.Cluster/Standby, and a standby's replicated record.
 // Belongs here: fields and their encoding. Never here: which change is allowed (Executor+Standby.swift).
 
+package import Calls
+
 /// Reads or changes a cluster's `StandbyRecord`.
 ///
 /// Field 1 is unused, so an older leader decodes the request as a revocation of lease 0 and refuses it.
@@ -109,6 +111,8 @@ package struct StandbyRecord: FieldMessage, Hashable {
         }
 
         package var isReadOnly: Bool { self != .none && self != .promoted }
+        /// Whether the cluster is a standby with a complete state of its source.
+        package var hasSourceData: Bool { self == .following || self == .stopped }
     }
 
     package var phase = Phase.none
@@ -165,6 +169,13 @@ package struct StandbyRecord: FieldMessage, Hashable {
     }
 }
 
+extension RPCStatus {
+    /// Whether this refusal of a `StandbyRequest` comes from etcd, or from a member or leader of an older release.
+    package var lacksStandbySupport: Bool {
+        code == .unimplemented || self == EtcdError.leaseNotFound.status
+    }
+}
+
 package struct StandbyResponse: FieldMessage {
     package var header = ResponseHeader.empty
     package var record = StandbyRecord.empty
@@ -192,7 +203,7 @@ package struct StandbyReport: FieldMessage {
     package var sourceRevision: Int64 = 0
     /// Why the last attempt to follow the source failed.
     package var failure = ""
-    /// Whether the other site was promoted as a standby of this cluster.
+    /// Whether the other site was promoted, and accepts writes.
     package var isReplaced = false
 
     package static var empty: Self { Self() }

@@ -16,6 +16,8 @@ package final class LoopCounts: Sendable {
     package let failedReadIndexes = Atomic<Int>(0)
     /// Read index requests that timed out or got a late response.
     package let slowReadIndexes = Atomic<Int>(0)
+    /// Snapshots that standbys have requested, which are no backups.
+    package let standbySnapshots = Atomic<Int>(0)
     /// Operations on keys, including those inside transactions.
     package let puts = Atomic<Int>(0)
     package let deletes = Atomic<Int>(0)

@@ -90,6 +90,7 @@ package struct HistoryPoint: Equatable, Sendable {
         throw .refused(
             "\(source) has no times for revisions \(earliest + 1) to \(latest), so the revision at \"\(text)\" is not "
                 + "known: name one from \(earliest) to \(latest) instead. Times are missing for what was written while "
-                + "the leader's clock was in doubt or a standby was behind, or by 0.5.0 or earlier")
+                + "the leader's clock was in doubt or a standby was behind, or by 0.5.0 or earlier. After a standby's "
+                + "catch-up, revision \(latest + 1) may be from before that time too")
     }
 }

@@ -110,6 +110,11 @@ struct StartPreparation {
         if case .refuse(let refusal) = decision {
             throw .refused(layout.text(of: refusal, walDirectory: given.walDirectory))
         }
+        if decision == .migrate, given.standby.isOn {
+            throw .refused(
+                "\(layout.root) has etcd's data, but --martlet-standby-of needs an empty --data-dir"
+            )
+        }
         if decision == .askPeers, InputFile.isFile("\(layout.root)/snap/db") {
             throw .refused("\(layout.root) is etcd's member folder: set --data-dir to its parent")
         }

@@ -115,6 +115,7 @@ final class MaintenanceService {
         let format =
             request.wantsSQLite
             ? .sqlite : request.wantsEtcd ? .etcd : context.limits.snapshotFormat
+        if request.wantsEtcd { context.status.counts.standbySnapshots.add(1) }
         let read = LongRead(call: call, work: .snapshot(format))
         call.work = .read(read)
         guard context.status.leader != nil else { return try reads.begin(read) }

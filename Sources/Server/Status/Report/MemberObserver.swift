@@ -136,7 +136,8 @@ final class MemberObserver: Sendable {
         }
         let hosts =
             isCutOff ? HalfOpenConnections.hosts(at: configuration.listenPeerURLs.map(\.port)) : []
-        let snapshots = metrics.disk.snapshotSeconds.total.count
+        let snapshots =
+            metrics.disk.snapshotSeconds.total.count - Double(status.counts.standbySnapshots.now)
         state.withLock { state in
             state.halfOpenHosts = hosts
             if snapshots > state.snapshots.count {
